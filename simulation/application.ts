@@ -9,9 +9,9 @@
  */
 
 import { assert } from '../src/errors.ts';
-import type { Settled } from '../src/group/driver.ts';
-import type { CommitOperations } from '../src/group/driver-log.ts';
-import type { Entry } from '../src/group/raft/entry.ts';
+import type { Settled } from '../src/log/group/driver.ts';
+import type { CommitOperations } from '../src/log/group/driver-log.ts';
+import type { Entry } from '../src/log/group/raft/entry.ts';
 import type { KeyRange, Operation, Entry as StoredPair } from '../src/store/store.ts';
 import { type AppliedState, decodeCommand } from './commands.ts';
 import { absent } from './history.ts';

@@ -6,11 +6,11 @@
  * simulated application.
  */
 
-import { asIndex, asTerm, plus } from '../src/group/raft/entry.ts';
-import type { DurableState, LogWrite, RaftEffect, RaftEvent } from '../src/group/raft/events.ts';
-import { entriesBetween } from '../src/group/raft/log.ts';
-import type { RaftMessage } from '../src/group/raft/messages.ts';
-import type { Raft } from '../src/group/raft/state.ts';
+import { asIndex, asTerm, plus } from '../src/log/group/raft/entry.ts';
+import type { DurableState, LogWrite, RaftEffect, RaftEvent } from '../src/log/group/raft/events.ts';
+import { entriesBetween } from '../src/log/group/raft/log.ts';
+import type { RaftMessage } from '../src/log/group/raft/messages.ts';
+import type { Raft } from '../src/log/group/raft/state.ts';
 import type { Core } from '../src/replication/strategy.ts';
 import { majorityMatch } from './replica.ts';
 

@@ -1,9 +1,9 @@
 /** The simulated nodes with their network, disks and clocks, and the facts that only an outside observer can know. */
 
-import { moveToAnnounce } from '../src/group/moved-member.ts';
-import { diskDigits, nameOf, nodeIdOf } from '../src/group/node-id.ts';
-import type { Entry, Member, Membership, Term } from '../src/group/raft/entry.ts';
-import type { RaftMessage } from '../src/group/raft/messages.ts';
+import { moveToAnnounce } from '../src/log/group/moved-member.ts';
+import { diskDigits, nameOf, nodeIdOf } from '../src/log/group/node-id.ts';
+import type { Entry, Member, Membership, Term } from '../src/log/group/raft/entry.ts';
+import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import { renderDocuments } from './application.ts';
 import type { Canary } from './canaries.ts';

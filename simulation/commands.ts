@@ -1,7 +1,7 @@
 /** The commands in the simulated replicas' logs, as bytes, and the messages that replicas exchange besides Raft's. */
 
-import type { Entry, StatePoint } from '../src/group/raft/entry.ts';
-import type { RaftMessage } from '../src/group/raft/messages.ts';
+import type { Entry, StatePoint } from '../src/log/group/raft/entry.ts';
+import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 
 export type Command =
   | WriteCommand

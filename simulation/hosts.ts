@@ -9,8 +9,8 @@
  */
 
 import { Addresses } from '../src/cluster/addresses.ts';
-import { nameOf } from '../src/group/node-id.ts';
-import type { Membership } from '../src/group/raft/entry.ts';
+import { nameOf } from '../src/log/group/node-id.ts';
+import type { Membership } from '../src/log/group/raft/entry.ts';
 import { addressToDial } from '../src/peers/dialled-address.ts';
 import type { Canary } from './canaries.ts';
 

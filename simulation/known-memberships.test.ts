@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm, type Membership } from '../src/group/raft/entry.ts';
+import { asIndex, asTerm, type Membership } from '../src/log/group/raft/entry.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import { areMajority, type KnownMembership, knownMembership, mayBeInForce } from './known-memberships.ts';
 

@@ -8,10 +8,10 @@
  * membership needs no living members.
  */
 
-import type { LogIndex, Membership } from '../src/group/raft/entry.ts';
-import { asIndex, greater } from '../src/group/raft/entry.ts';
-import { electors, type PlacedMembership } from '../src/group/raft/membership.ts';
-import type { Raft } from '../src/group/raft/state.ts';
+import type { LogIndex, Membership } from '../src/log/group/raft/entry.ts';
+import { asIndex, greater } from '../src/log/group/raft/entry.ts';
+import { electors, type PlacedMembership } from '../src/log/group/raft/membership.ts';
+import type { Raft } from '../src/log/group/raft/state.ts';
 import { majorityOf } from '../src/replication/quorum.ts';
 
 export interface KnownMembership {

@@ -6,7 +6,7 @@
  */
 
 import { assert } from '../src/errors.ts';
-import { asTerm } from '../src/group/raft/entry.ts';
+import { asTerm } from '../src/log/group/raft/entry.ts';
 import type { Canary } from './canaries.ts';
 import type { Cluster, LeaderMoment } from './cluster.ts';
 import { Copies } from './copies.ts';

@@ -10,10 +10,15 @@
  */
 
 import { assert } from '../src/errors.ts';
-import { Driver, type Settled } from '../src/group/driver.ts';
-import { type CommitOperations, DriverLog, type GroupWrite, type ReadLog } from '../src/group/driver-log.ts';
-import { type JoiningStep, nextJoiningStep } from '../src/group/joining.ts';
-import type { AckRule } from '../src/group/raft/ack-policy.ts';
+import { Driver, type Settled } from '../src/log/group/driver.ts';
+import {
+  type CommitOperations,
+  DriverLog,
+  type GroupWrite,
+  type ReadLog,
+} from '../src/log/group/driver-log.ts';
+import { type JoiningStep, nextJoiningStep } from '../src/log/group/joining.ts';
+import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
 import {
   asIndex,
   asTerm,
@@ -21,20 +26,20 @@ import {
   type LogIndex,
   type LogPosition,
   type Membership,
-} from '../src/group/raft/entry.ts';
+} from '../src/log/group/raft/entry.ts';
 import type {
   DurableState,
   RaftEffect,
   RaftEvent,
   RaftNotice,
   RaftRequest,
-} from '../src/group/raft/events.ts';
-import { lastPosition } from '../src/group/raft/log.ts';
-import { membershipOf } from '../src/group/raft/log-changes.ts';
-import { electors } from '../src/group/raft/membership.ts';
-import type { RaftMessage } from '../src/group/raft/messages.ts';
-import { createRaft, mayInstall, raftCore, statePoint } from '../src/group/raft/raft.ts';
-import type { LeaderRole, Raft, RaftOptions } from '../src/group/raft/state.ts';
+} from '../src/log/group/raft/events.ts';
+import { lastPosition } from '../src/log/group/raft/log.ts';
+import { membershipOf } from '../src/log/group/raft/log-changes.ts';
+import { electors } from '../src/log/group/raft/membership.ts';
+import type { RaftMessage } from '../src/log/group/raft/messages.ts';
+import { createRaft, mayInstall, raftCore, statePoint } from '../src/log/group/raft/raft.ts';
+import type { LeaderRole, Raft, RaftOptions } from '../src/log/group/raft/state.ts';
 import { majorityOf, reachedBy } from '../src/replication/quorum.ts';
 import type { Core, NodeId } from '../src/replication/strategy.ts';
 import type { Clock, Random } from '../src/runtime/ports.ts';

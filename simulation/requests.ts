@@ -1,6 +1,6 @@
 /** The requests of clients to a simulated node, and its answers. */
 
-import type { AckRule } from '../src/group/raft/ack-policy.ts';
+import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
 import type { AckPromise, ReadLevel } from './history.ts';
 
 export interface WriteRequest {

@@ -5,7 +5,7 @@
  * continues, as signals, packets and timers do on a real machine.
  */
 
-import type { Settled } from '../src/group/driver.ts';
+import type { Settled } from '../src/log/group/driver.ts';
 import {
   type CommitOperations,
   DriverLog,
@@ -14,9 +14,9 @@ import {
   readLog,
   recoveredKey,
   storedTerm,
-} from '../src/group/driver-log.ts';
-import type { JoiningStep } from '../src/group/joining.ts';
-import { diskDigits, nodeIdOf } from '../src/group/node-id.ts';
+} from '../src/log/group/driver-log.ts';
+import type { JoiningStep } from '../src/log/group/joining.ts';
+import { diskDigits, nodeIdOf } from '../src/log/group/node-id.ts';
 import {
   asIndex,
   asTerm,
@@ -24,9 +24,9 @@ import {
   type LogPosition,
   type MemberKind,
   type Membership,
-} from '../src/group/raft/entry.ts';
-import type { RaftRequest } from '../src/group/raft/events.ts';
-import { freshState } from '../src/group/raft/raft.ts';
+} from '../src/log/group/raft/entry.ts';
+import type { RaftRequest } from '../src/log/group/raft/events.ts';
+import { freshState } from '../src/log/group/raft/raft.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import type { Clock } from '../src/runtime/ports.ts';
 import type { Operation, Entry as StoredEntry } from '../src/store/store.ts';

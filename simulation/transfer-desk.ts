@@ -6,10 +6,10 @@
  * again until then.
  */
 
-import type { DriverLog, StateWrite } from '../src/group/driver-log.ts';
-import type { Entry, StatePoint } from '../src/group/raft/entry.ts';
-import type { RaftNotice, StateScope } from '../src/group/raft/events.ts';
-import type { Raft } from '../src/group/raft/state.ts';
+import type { DriverLog, StateWrite } from '../src/log/group/driver-log.ts';
+import type { Entry, StatePoint } from '../src/log/group/raft/entry.ts';
+import type { RaftNotice, StateScope } from '../src/log/group/raft/events.ts';
+import type { Raft } from '../src/log/group/raft/state.ts';
 import type { Application } from './application.ts';
 import { type AppliedState, decodeCommand, type NodeMessage, type WriteCommand } from './commands.ts';
 

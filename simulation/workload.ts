@@ -6,7 +6,7 @@
  * another name, because a client makes one call at a time.
  */
 
-import type { AckPolicy, AckRule } from '../src/group/raft/ack-policy.ts';
+import type { AckPolicy, AckRule } from '../src/log/group/raft/ack-policy.ts';
 import type { Cluster } from './cluster.ts';
 import { type AckPromise, absent, type ClientRecord, type ReadLevel, type WriteRecord } from './history.ts';
 import type { SeededRandom } from './random.ts';

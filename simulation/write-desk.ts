@@ -7,9 +7,9 @@
  * has confirmed it, because the state of a deposed leader, or a write that may still vanish, proves nothing.
  */
 
-import type { AckOutcome, AckRule, Receipt } from '../src/group/raft/ack-policy.ts';
-import type { Membership } from '../src/group/raft/entry.ts';
-import { electors } from '../src/group/raft/membership.ts';
+import type { AckOutcome, AckRule, Receipt } from '../src/log/group/raft/ack-policy.ts';
+import type { Membership } from '../src/log/group/raft/entry.ts';
+import { electors } from '../src/log/group/raft/membership.ts';
 import { encodeCommand, type WriteCommand } from './commands.ts';
 import type { AckPromise } from './history.ts';
 import type { Answer, WriteAnswer, WriteRequest } from './requests.ts';

@@ -27,7 +27,6 @@ import {
   rememberPlace,
   rememberSeparated,
 } from './cluster/identity.ts';
-import type { ForwardedEditsContext } from './cluster/logged/forwarded-edits.ts';
 import { openCluster } from './cluster/open-cluster.ts';
 import {
   askAgain,
@@ -52,8 +51,6 @@ import { DocumentRepair } from './database/document-repair.ts';
 import type { DocumentRevision } from './database/model.ts';
 import { failure } from './errors.ts';
 import { NodeFunctions } from './functions/node-functions.ts';
-import { diskOf, nameOf, nodeIdOf } from './group/node-id.ts';
-import { groupTickMs } from './group/settings.ts';
 import { type App, createApp } from './http/app.ts';
 import { definitionsInUse } from './http/endpoints/views.ts';
 import { corsSettings } from './http/exchange/cors.ts';
@@ -64,6 +61,9 @@ import { placementOf } from './leaderless/core/placement.ts';
 import { nowhere, openReplicas } from './leaderless/open-replicas.ts';
 import { OwnersUpkeep } from './leaderless/owners-upkeep.ts';
 import { Replicas } from './leaderless/replicas.ts';
+import { diskOf, nameOf, nodeIdOf } from './log/group/node-id.ts';
+import { groupTickMs } from './log/group/settings.ts';
+import type { ForwardedEditsContext } from './log/writes/forwarded-edits.ts';
 import { type LedContext, type LedDatabases, ledDatabases } from './multi-leader/ends.ts';
 import { MultiLeader } from './multi-leader/multi-leader.ts';
 import { pulledFrom, startPeerLinks } from './multi-leader/peer-links.ts';

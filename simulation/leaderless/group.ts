@@ -4,8 +4,8 @@
  * The other nodes get it from the leader, one entry after the other, as far as messages reach them: group-view.ts.
  */
 
-import { replacingOwner, withReplacedOwner } from '../../src/cluster/catalog/replication-choice.ts';
 import type { ReplicaOwner, Replication } from '../../src/database/model.ts';
+import { replacingOwner, withReplacedOwner } from '../../src/log/catalog/replication-choice.ts';
 
 export type LeaderlessReplication = Extract<Replication, { strategy: 'leaderless' }>;
 

@@ -8,8 +8,8 @@
  */
 
 import { nextStampTime, type Stamp } from '../../src/document/stamp.ts';
-import { nameOf } from '../../src/group/node-id.ts';
-import type { AckRule } from '../../src/group/raft/ack-policy.ts';
+import { nameOf } from '../../src/log/group/node-id.ts';
+import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../src/replication/strategy.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';

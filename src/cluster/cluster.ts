@@ -12,9 +12,24 @@ import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../database/m
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { Writes } from '../database/writes.ts';
 import { failure, onceBegun } from '../errors.ts';
-import type { Group } from '../group/group.ts';
-import { removedText } from '../group/removal.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
+import type { Command } from '../log/catalog/commands.ts';
+import {
+  canOwn,
+  identityOf,
+  mustKeepOwners,
+  type PlaceOwners,
+  replacingOwner,
+  withOtherOwners,
+  withOwners,
+} from '../log/catalog/replication-choice.ts';
+import type { Group } from '../log/group/group.ts';
+import { removedText } from '../log/group/removal.ts';
+import { handOver } from '../log/handing-over.ts';
+import { shownStatus } from '../log/shown-status.ts';
+import { CommandLog, catalogAck } from '../log/writes/command-log.ts';
+import { mustBeConfirmable } from '../log/writes/enough-followers.ts';
+import { IdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type {
@@ -27,24 +42,9 @@ import type {
 } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
 import type { Addresses } from './addresses.ts';
-import type { Command } from './catalog/commands.ts';
-import {
-  canOwn,
-  identityOf,
-  mustKeepOwners,
-  type PlaceOwners,
-  replacingOwner,
-  withOtherOwners,
-  withOwners,
-} from './catalog/replication-choice.ts';
-import { handOver } from './handing-over.ts';
 import { Leadership } from './leadership.ts';
-import { CommandLog, catalogAck } from './logged/command-log.ts';
-import { mustBeConfirmable } from './logged/enough-followers.ts';
-import { IdLocks } from './logged/id-locks.ts';
 import { NodeAdministration } from './node-administration.ts';
 import { type PromotionWish, promoteHere } from './promotion.ts';
-import { shownStatus } from './shown-status.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =

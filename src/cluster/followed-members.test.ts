@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { GroupStatus } from '../group/group.ts';
+import type { GroupStatus } from '../log/group/group.ts';
 import { Addresses } from './addresses.ts';
 import { followMembers } from './followed-members.ts';
 

@@ -1,4 +1,4 @@
-import type { Group, GroupStatus } from '../group/group.ts';
+import type { Group, GroupStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Addresses } from './addresses.ts';
 

@@ -1,7 +1,7 @@
 /** Who leads a group, for requests that need the leader, or data that is as current as its own. */
 
 import { failure } from '../errors.ts';
-import type { Group } from '../group/group.ts';
+import type { Group } from '../log/group/group.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { GroupPosition, LeaderPlace, LeaderServices } from '../services/services.ts';
 import type { Addresses } from './addresses.ts';

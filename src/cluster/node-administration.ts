@@ -11,8 +11,8 @@
 
 import { isLoopback, isNodeName, type LeaderChoice, nodeUrl, type Peer } from '../config.ts';
 import { failure, type TercetError } from '../errors.ts';
-import type { AdmissionOutcome } from '../group/administration.ts';
-import type { Group, MemberStatus } from '../group/group.ts';
+import type { AdmissionOutcome } from '../log/group/administration.ts';
+import type { Group, MemberStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';

@@ -6,25 +6,25 @@
 import type { LeaderChoice } from '../config.ts';
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors.ts';
-import { type Group, type GroupOptions, openGroup } from '../group/group.ts';
-import { clusterGroup } from '../group/kinds.ts';
-import { NodeGroups } from '../group/node-groups.ts';
-import type { RaftOptions } from '../group/raft/state.ts';
-import type { CommittedMembership } from '../group/removal.ts';
-import { type GroupSettings, groupDefaults, groupTickMs } from '../group/settings.ts';
+import { Catalog } from '../log/catalog/catalog.ts';
+import { DamageRepair } from '../log/damage-repair.ts';
+import { type Group, type GroupOptions, openGroup } from '../log/group/group.ts';
+import { clusterGroup } from '../log/group/kinds.ts';
+import { NodeGroups } from '../log/group/node-groups.ts';
+import type { RaftOptions } from '../log/group/raft/state.ts';
+import type { CommittedMembership } from '../log/group/removal.ts';
+import { type GroupSettings, groupDefaults, groupTickMs } from '../log/group/settings.ts';
+import { arrangeCluster } from '../log/state-transfer/arrangement.ts';
+import { StateSource, stateSourceDefaults } from '../log/state-transfer/source.ts';
+import { StateTarget } from '../log/state-transfer/target.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { Store } from '../store/store.ts';
 import type { Addresses } from './addresses.ts';
-import { Catalog } from './catalog/catalog.ts';
 import type { Cluster } from './cluster.ts';
-import { DamageRepair } from './damage-repair.ts';
 import { followMembers } from './followed-members.ts';
-import { arrangeCluster } from './state-transfer/arrangement.ts';
-import { StateSource, stateSourceDefaults } from './state-transfer/source.ts';
-import { StateTarget } from './state-transfer/target.ts';
 import { openSystemDatabases } from './system-databases.ts';
 
 /** Kind of the requests that fetch the state of all single-leader databases. */

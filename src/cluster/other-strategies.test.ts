@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { ReplicationChoice } from '../database/model.ts';
 import { bodyValue, write } from '../database/test-database.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import { type Command, decodeCommand, encodeCommand } from './catalog/commands.ts';
-import { transfer } from './state-transfer/test-state-transfer.ts';
+import { type Command, decodeCommand, encodeCommand } from '../log/catalog/commands.ts';
+import { transfer } from '../log/state-transfer/test-state-transfer.ts';
 import { applyInBatches, openReplica, TestLog, type TestReplica } from './test-log.ts';
 
 const settings: LeaderlessSettings = {

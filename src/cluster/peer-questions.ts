@@ -4,7 +4,7 @@ import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { nodeUrl, type Peer } from '../config.ts';
-import { type CommittedMembership, readMembership } from '../group/removal.ts';
+import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
 import type { Trust } from '../runtime/certificates.ts';
 
 const waitMs = 1_000;

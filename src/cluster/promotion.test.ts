@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { SurveyedMember } from '../group/administration.ts';
-import type { Group, GroupStatus } from '../group/group.ts';
-import { asIndex, asTerm } from '../group/raft/entry.ts';
+import type { SurveyedMember } from '../log/group/administration.ts';
+import type { Group, GroupStatus } from '../log/group/group.ts';
+import { asIndex, asTerm } from '../log/group/raft/entry.ts';
 import { promoteHere } from './promotion.ts';
 
 const status = {

@@ -12,11 +12,11 @@
 
 import type { LeaderChoice } from '../config.ts';
 import { failure, type TercetError } from '../errors.ts';
-import type { SurveyedMember } from '../group/administration.ts';
-import type { Group, GroupStatus } from '../group/group.ts';
-import type { PromotionOutcome } from '../group/raft/events.ts';
-import { isUpToDate } from '../group/raft/log.ts';
-import { removedText } from '../group/removal.ts';
+import type { SurveyedMember } from '../log/group/administration.ts';
+import type { Group, GroupStatus } from '../log/group/group.ts';
+import type { PromotionOutcome } from '../log/group/raft/events.ts';
+import { isUpToDate } from '../log/group/raft/log.ts';
+import { removedText } from '../log/group/removal.ts';
 import { majorityOf } from '../replication/quorum.ts';
 
 export interface PromotionWish {

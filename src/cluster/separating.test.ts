@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest';
 import { openTestDatabases } from '../database/test-database.ts';
-import { readGroup, writeRecord } from '../group/founding.ts';
-import { clusterGroup } from '../group/kinds.ts';
-import { diskOf } from '../group/node-id.ts';
+import { readGroup, writeRecord } from '../log/group/founding.ts';
+import { clusterGroup } from '../log/group/kinds.ts';
+import { diskOf } from '../log/group/node-id.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import { SingleLeader } from '../single-leader/single-leader.ts';

@@ -5,10 +5,10 @@
 
 import type { Databases, RouteWrites } from '../database/databases.ts';
 import { assert, failure } from '../errors.ts';
-import { readGroup, settled, writeRecord } from '../group/founding.ts';
-import { clusterGroup } from '../group/kinds.ts';
-import { nodeIdOf } from '../group/node-id.ts';
-import { groupTickMs } from '../group/settings.ts';
+import { readGroup, settled, writeRecord } from '../log/group/founding.ts';
+import { clusterGroup } from '../log/group/kinds.ts';
+import { nodeIdOf } from '../log/group/node-id.ts';
+import { groupTickMs } from '../log/group/settings.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';

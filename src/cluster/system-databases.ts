@@ -5,7 +5,7 @@
  * `_replicator` belongs to each node alone: in the group, every replication would run on every node.
  */
 
-import type { Group } from '../group/group.ts';
+import type { Group } from '../log/group/group.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Cluster } from './cluster.ts';

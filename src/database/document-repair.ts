@@ -1,6 +1,6 @@
 /**
  * Restores documents that this node's disk damaged, one by one, from the other replicas. Single-leader databases are
- * restored as a whole; see cluster/damage-repair.ts.
+ * restored as a whole; see log/damage-repair.ts.
  *
  *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four ends:
  *

@@ -4,8 +4,6 @@
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import { ForwardedEdits, type ForwardedEditsContext } from '../cluster/logged/forwarded-edits.ts';
-import { LoggedWrites } from '../cluster/logged/logged-writes.ts';
 import type { ContentParts, LoggedContent } from '../cluster/open-cluster.ts';
 import { leaderWaitMs } from '../config.ts';
 import { isSystemDatabase, type RouteWrites } from '../database/databases.ts';
@@ -13,6 +11,8 @@ import { type CopySource, noCopies } from '../database/mending.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import type { WriteOptions, Writes } from '../database/writes.ts';
 import { failure, TercetError } from '../errors.ts';
+import { ForwardedEdits, type ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
+import { LoggedWrites } from '../log/writes/logged-writes.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Strategy } from '../services/strategy.ts';
@@ -67,7 +67,7 @@ export class SingleLeader implements Strategy {
     return new LoggedWrites({ database, reference, ack, log: cluster.log, forward, local, tellsApplied });
   };
 
-  /** A node alone has no copies. Otherwise the leader sends the whole database again: see cluster/damage-repair.ts. */
+  /** A node alone has no copies. Otherwise the leader sends the whole database again: see log/damage-repair.ts. */
   get copies(): CopySource | undefined {
     return this.#context.cluster.status().members.length === 1 ? noCopies : undefined;
   }

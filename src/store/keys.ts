@@ -5,10 +5,10 @@
  *   C name                     catalog: one record per database (JSON)
  *   N                          next database number (u32)
  *   X number                   keys to delete: those of a dropped database, or of one whose creation did not finish
- *   F group                    a group's founders, and whether this node waits to be taken in: see group/founding.ts
+ *   F group                    a group's founders, and whether this node waits to be taken in: see log/group/founding.ts
  *   G group                    how far a group's log is applied (JSON); of the cluster's group neither names the group
- *   L                          logs that the group went on without: see cluster/catalog/former-log.ts (JSON)
- *   R group …                  a group's log: see group/driver-log.ts
+ *   L                          logs that the group went on without: see log/catalog/former-log.ts (JSON)
+ *   R group …                  a group's log: see log/group/driver-log.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
  *   H owner* number            what a replica that did not answer has to be told: see leaderless/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:

@@ -2,11 +2,11 @@
 
 import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
 import { peerProofHeader, provePeer } from '../../src/access/peer-proof.ts';
-import { replicationOf } from '../../src/cluster/catalog/replication-choice.ts';
 import type { Databases, RouteWrites } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
 import type { AckWish, WriteOptions, WriteReceipt } from '../../src/database/writes.ts';
 import { failure, type TercetError } from '../../src/errors.ts';
+import { replicationOf } from '../../src/log/catalog/replication-choice.ts';
 import type {
   ClusterServices,
   ClusterStatus,

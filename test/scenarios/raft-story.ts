@@ -11,10 +11,10 @@
  * Heartbeats are left out, as are answers to them: they would drown the story.
  */
 
-import { asTerm } from '../../src/group/raft/entry.ts';
-import type { RaftEffect, RaftEvent } from '../../src/group/raft/events.ts';
-import type { MembershipChange } from '../../src/group/raft/membership.ts';
-import type { Replica, TestGroup } from '../../src/group/raft/test-group.ts';
+import { asTerm } from '../../src/log/group/raft/entry.ts';
+import type { RaftEffect, RaftEvent } from '../../src/log/group/raft/events.ts';
+import type { MembershipChange } from '../../src/log/group/raft/membership.ts';
+import type { Replica, TestGroup } from '../../src/log/group/raft/test-group.ts';
 import {
   crash,
   createGroup,
@@ -34,7 +34,7 @@ import {
   settle,
   tick,
   timeOut,
-} from '../../src/group/raft/test-group.ts';
+} from '../../src/log/group/raft/test-group.ts';
 import { describeEffect } from './raft-trace.ts';
 
 interface Story {

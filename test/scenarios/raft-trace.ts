@@ -1,9 +1,9 @@
 /** Says in one line what a Raft core did; its own words, so that a change of names in the code changes no story. */
 
-import type { Entry, LogPosition } from '../../src/group/raft/entry.ts';
-import type { LogWrite, RaftEffect, RaftNotice } from '../../src/group/raft/events.ts';
-import type { RaftMessage } from '../../src/group/raft/messages.ts';
-import type { Replica } from '../../src/group/raft/test-group.ts';
+import type { Entry, LogPosition } from '../../src/log/group/raft/entry.ts';
+import type { LogWrite, RaftEffect, RaftNotice } from '../../src/log/group/raft/events.ts';
+import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
+import type { Replica } from '../../src/log/group/raft/test-group.ts';
 
 /** Undefined for what a story does not need. */
 export function describeEffect({ id }: Replica, effect: RaftEffect): string | undefined {

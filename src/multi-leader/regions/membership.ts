@@ -3,17 +3,17 @@
  * forward, and gives its state to those that need it.
  */
 
-import { AppliedLog } from '../../cluster/catalog/applied-log.ts';
-import type { Catalog } from '../../cluster/catalog/catalog.ts';
-import { DamageRepair } from '../../cluster/damage-repair.ts';
-import { ForwardedEdits, type ForwardedEditsContext } from '../../cluster/logged/forwarded-edits.ts';
-import { StateSource, stateSourceDefaults } from '../../cluster/state-transfer/source.ts';
-import { StateTarget } from '../../cluster/state-transfer/target.ts';
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors.ts';
-import { type Group, type GroupOptions, openGroup } from '../../group/group.ts';
-import type { NodeGroups } from '../../group/node-groups.ts';
-import type { GroupSettings } from '../../group/settings.ts';
+import { AppliedLog } from '../../log/catalog/applied-log.ts';
+import type { Catalog } from '../../log/catalog/catalog.ts';
+import { DamageRepair } from '../../log/damage-repair.ts';
+import { type Group, type GroupOptions, openGroup } from '../../log/group/group.ts';
+import type { NodeGroups } from '../../log/group/node-groups.ts';
+import type { GroupSettings } from '../../log/group/settings.ts';
+import { StateSource, stateSourceDefaults } from '../../log/state-transfer/source.ts';
+import { StateTarget } from '../../log/state-transfer/target.ts';
+import { ForwardedEdits, type ForwardedEditsContext } from '../../log/writes/forwarded-edits.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Log } from '../../runtime/log.ts';
 import { pause } from '../../runtime/pause.ts';

@@ -6,8 +6,8 @@
  *     calendar-local-7f…  this node's own, of before: what the region lacks goes there, through its leader
  */
 
-import { identityOf } from '../../cluster/catalog/replication-choice.ts';
 import type { Databases } from '../../database/databases.ts';
+import { identityOf } from '../../log/catalog/replication-choice.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { JobEnd } from '../job.ts';

@@ -6,16 +6,16 @@
  *     region     8: write to 12     9: write to 12     10: write to 20      waits until entry 20 of the cluster is applied here
  */
 
-import type { AppliedLog } from '../../cluster/catalog/applied-log.ts';
-import type { Catalog } from '../../cluster/catalog/catalog.ts';
-import { type DatabaseRef, decodeCommand } from '../../cluster/catalog/commands.ts';
-import type { GroupContent } from '../../cluster/catalog/group-content.ts';
-import { type ContentCommand, isContent, LogTurns } from '../../cluster/catalog/log-turns.ts';
-import { identityOf } from '../../cluster/catalog/replication-choice.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { CommittedEntry } from '../../group/group.ts';
-import type { LogPosition } from '../../group/raft/entry.ts';
-import { type StateMachine, UnappliableError } from '../../group/state-machine.ts';
+import type { AppliedLog } from '../../log/catalog/applied-log.ts';
+import type { Catalog } from '../../log/catalog/catalog.ts';
+import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
+import type { GroupContent } from '../../log/catalog/group-content.ts';
+import { type ContentCommand, isContent, LogTurns } from '../../log/catalog/log-turns.ts';
+import { identityOf } from '../../log/catalog/replication-choice.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
+import type { LogPosition } from '../../log/group/raft/entry.ts';
+import { type StateMachine, UnappliableError } from '../../log/group/state-machine.ts';
 import type { Store } from '../../store/store.ts';
 
 export interface RegionContentContext {

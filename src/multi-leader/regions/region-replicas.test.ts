@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { AppliedLog } from '../../cluster/catalog/applied-log.ts';
-import { encodeCommand } from '../../cluster/catalog/commands.ts';
-import type { Arrival, ArrivedDatabase } from '../../cluster/state-transfer/arrangement.ts';
 import { applyInBatches, openReplica, type TestReplica } from '../../cluster/test-log.ts';
 import { changeSettingsInTurn } from '../../database/local-writes.ts';
 import { arrival, bodyValue, write } from '../../database/test-database.ts';
-import type { CommittedEntry } from '../../group/group.ts';
+import { AppliedLog } from '../../log/catalog/applied-log.ts';
+import { encodeCommand } from '../../log/catalog/commands.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
+import type { Arrival, ArrivedDatabase } from '../../log/state-transfer/arrangement.ts';
 import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import { RegionContent } from './region-content.ts';

@@ -8,21 +8,21 @@
  * One batch changes all replicas. Readers of their feeds begin again after it, because the replicas then count differently.
  */
 
-import { AppliedLog } from '../../cluster/catalog/applied-log.ts';
-import type { Catalog } from '../../cluster/catalog/catalog.ts';
-import { type DatabaseRef, decodeCommand } from '../../cluster/catalog/commands.ts';
-import { isContent } from '../../cluster/catalog/log-turns.ts';
-import { incarnationOf } from '../../cluster/catalog/replication-choice.ts';
-import { nameAside } from '../../cluster/catalog/set-aside.ts';
-import type { Arrangement, Arrival, ArrivedDatabase } from '../../cluster/state-transfer/arrangement.ts';
 import type { Databases, PlacedDatabase } from '../../database/databases.ts';
 import type { Replication } from '../../database/model.ts';
 import type { Counters } from '../../database/turn.ts';
 import { TercetError } from '../../errors.ts';
-import { entryIn, logRange } from '../../group/driver-log.ts';
-import { stateBeforeLog } from '../../group/founding.ts';
-import { asTerm, type Entry } from '../../group/raft/entry.ts';
-import { committedEntry } from '../../group/replica.ts';
+import { AppliedLog } from '../../log/catalog/applied-log.ts';
+import type { Catalog } from '../../log/catalog/catalog.ts';
+import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
+import { isContent } from '../../log/catalog/log-turns.ts';
+import { incarnationOf } from '../../log/catalog/replication-choice.ts';
+import { nameAside } from '../../log/catalog/set-aside.ts';
+import { entryIn, logRange } from '../../log/group/driver-log.ts';
+import { stateBeforeLog } from '../../log/group/founding.ts';
+import { asTerm, type Entry } from '../../log/group/raft/entry.ts';
+import { committedEntry } from '../../log/group/replica.ts';
+import type { Arrangement, Arrival, ArrivedDatabase } from '../../log/state-transfer/arrangement.ts';
 import type { Random } from '../../runtime/ports.ts';
 import { appliedKeyOf, DatabaseKeys, groupKey, keyKinds, regionKey } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';

@@ -12,17 +12,17 @@
 import type { Addresses } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/departures.ts';
 import { Leadership } from '../../cluster/leadership.ts';
-import { CommandLog, catalogAck } from '../../cluster/logged/command-log.ts';
-import { LoggedWrites } from '../../cluster/logged/logged-writes.ts';
-import { shownStatus } from '../../cluster/shown-status.ts';
 import type { Topology } from '../../config.ts';
 import type { RouteWrites } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { Writes } from '../../database/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
-import type { Group } from '../../group/group.ts';
-import { nodeIdOf } from '../../group/node-id.ts';
-import { groupDefaults } from '../../group/settings.ts';
+import type { Group } from '../../log/group/group.ts';
+import { nodeIdOf } from '../../log/group/node-id.ts';
+import { groupDefaults } from '../../log/group/settings.ts';
+import { shownStatus } from '../../log/shown-status.ts';
+import { CommandLog, catalogAck } from '../../log/writes/command-log.ts';
+import { LoggedWrites } from '../../log/writes/logged-writes.ts';
 import type {
   ClusterMember,
   ClusterStatus,

@@ -1,6 +1,6 @@
 /** What the other nodes say of their regions. Each node asks all others again and again. */
 
-import type { CommittedMembership } from '../../group/removal.ts';
+import type { CommittedMembership } from '../../log/group/removal.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';

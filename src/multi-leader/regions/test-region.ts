@@ -4,12 +4,12 @@
  */
 
 import { Addresses } from '../../cluster/addresses.ts';
-import { Catalog } from '../../cluster/catalog/catalog.ts';
-import { type Command, encodeCommand } from '../../cluster/catalog/commands.ts';
 import type { Databases } from '../../database/databases.ts';
 import { openTestDatabases } from '../../database/test-database.ts';
-import { openGroup } from '../../group/group.ts';
-import { NodeGroups } from '../../group/node-groups.ts';
+import { Catalog } from '../../log/catalog/catalog.ts';
+import { type Command, encodeCommand } from '../../log/catalog/commands.ts';
+import { openGroup } from '../../log/group/group.ts';
+import { NodeGroups } from '../../log/group/node-groups.ts';
 import { piecesOf } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';

@@ -9,16 +9,16 @@
  * If no leader can be asked, all writes are offered again later. No other failure holds up the batches that follow.
  */
 
-import type { Catalog } from '../../cluster/catalog/catalog.ts';
-import type { LoggedRevision } from '../../cluster/catalog/commands.ts';
-import { referenceOf } from '../../cluster/catalog/feed-lineage.ts';
-import { formerLogOf, type KnownDatabase } from '../../cluster/catalog/former-log.ts';
-import { storedAttachment } from '../../cluster/catalog/log-turns.ts';
-import { identityOf } from '../../cluster/catalog/replication-choice.ts';
-import { nameAside } from '../../cluster/catalog/set-aside.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { CommittedEntry } from '../../group/group.ts';
+import type { Catalog } from '../../log/catalog/catalog.ts';
+import type { LoggedRevision } from '../../log/catalog/commands.ts';
+import { referenceOf } from '../../log/catalog/feed-lineage.ts';
+import { formerLogOf, type KnownDatabase } from '../../log/catalog/former-log.ts';
+import { storedAttachment } from '../../log/catalog/log-turns.ts';
+import { identityOf } from '../../log/catalog/replication-choice.ts';
+import { nameAside } from '../../log/catalog/set-aside.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Store } from '../../store/store.ts';
 import { type ContentPart, LateContents } from './late-contents.ts';

@@ -3,9 +3,9 @@
  * database that it set aside, or in the entries that left the log.
  */
 
-import { type Command, decodeCommand } from '../../cluster/catalog/commands.ts';
 import type { Database } from '../../database/database.ts';
-import type { CommittedEntry } from '../../group/group.ts';
+import { type Command, decodeCommand } from '../../log/catalog/commands.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
 
 export type ContentPart = Extract<Command, { kind: 'chunk' | 'blob' }>;
 

@@ -1,7 +1,6 @@
 /** The losing side of a forced promotion comes back, with databases and documents that only this side has. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { transfer } from '../../cluster/state-transfer/test-state-transfer.ts';
 import {
   type ClusterNode,
   closeClusterNodes,
@@ -11,7 +10,8 @@ import {
 import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../cluster/test-log.ts';
 import type { AckSettings } from '../../database/model.ts';
 import { bodyValue, write } from '../../database/test-database.ts';
-import { asIndex, asTerm, type Epoch } from '../../group/raft/entry.ts';
+import { asIndex, asTerm, type Epoch } from '../../log/group/raft/entry.ts';
+import { transfer } from '../../log/state-transfer/test-state-transfer.ts';
 import { until } from '../../peers/test-peers.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 

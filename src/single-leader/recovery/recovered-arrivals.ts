@@ -3,15 +3,15 @@
  * twice changes nothing the second time.
  */
 
-import type { Catalog } from '../../cluster/catalog/catalog.ts';
-import type { LoggedRevision } from '../../cluster/catalog/commands.ts';
-import { referenceOf } from '../../cluster/catalog/feed-lineage.ts';
-import { storedAttachment } from '../../cluster/catalog/log-turns.ts';
-import { type CommandLog, catalogAck } from '../../cluster/logged/command-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { Revision } from '../../document/revision.ts';
+import type { Catalog } from '../../log/catalog/catalog.ts';
+import type { LoggedRevision } from '../../log/catalog/commands.ts';
+import { referenceOf } from '../../log/catalog/feed-lineage.ts';
+import { storedAttachment } from '../../log/catalog/log-turns.ts';
+import { type CommandLog, catalogAck } from '../../log/writes/command-log.ts';
 import { type Noted, RecoveredNotes } from './recovered-notes.ts';
 import type { Late, LateAnswer, NotTaken } from './recovery-codec.ts';
 

@@ -9,10 +9,10 @@
  * all of them again for each batch would take longer and longer.
  */
 
-import type { LoggedRevision } from '../../cluster/catalog/commands.ts';
 import type { Database } from '../../database/database.ts';
 import { canonicalJson } from '../../document/canonical-json.ts';
 import { TercetError } from '../../errors.ts';
+import type { LoggedRevision } from '../../log/catalog/commands.ts';
 
 export interface Noted {
   readonly id: string;

@@ -7,7 +7,7 @@
  * names the database. Answers are rare and small, so they are JSON.
  */
 
-import { type Command, decodeCommand, encodeCommand } from '../../cluster/catalog/commands.ts';
+import { type Command, decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';

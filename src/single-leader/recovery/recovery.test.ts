@@ -1,20 +1,20 @@
 /** Writes that only a deposed leader had: which ones come back, and what happens if a client has changed the document since. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import {
-  type Command,
-  decodeCommand,
-  encodeCommand,
-  type LoggedRevision,
-} from '../../cluster/catalog/commands.ts';
-import { formerLogOperations } from '../../cluster/catalog/former-log.ts';
 import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
 import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
 import { bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
-import type { CommittedEntry } from '../../group/group.ts';
-import { asIndex, asTerm } from '../../group/raft/entry.ts';
+import {
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  type LoggedRevision,
+} from '../../log/catalog/commands.ts';
+import { formerLogOperations } from '../../log/catalog/former-log.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
+import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
 import { RECOVERED_KIND } from '../single-leader.ts';
 import { bringBack as bring } from './bringing-back.ts';
 import { RecoveredArrivals } from './recovered-arrivals.ts';

@@ -14,14 +14,14 @@
  * forced membership may give up committed writes, so after one everything older comes back.
  */
 
+import { failure } from '../../errors.ts';
 import {
   type Command,
   type DatabaseRef,
   decodeCommand,
   type LoggedRevision,
-} from '../../cluster/catalog/commands.ts';
-import { failure } from '../../errors.ts';
-import type { CommittedEntry } from '../../group/group.ts';
+} from '../../log/catalog/commands.ts';
+import type { CommittedEntry } from '../../log/group/group.ts';
 
 /** Revisions of one database, each of another document. */
 export interface LateRevisions {

@@ -1,0 +1,270 @@
+/**
+ * Applies the log of a group on this node. The log says which databases there are, and carries everything in the single-leader
+ * ones.
+ *
+ * For databases with another strategy the log says only that they exist and how they are set up; their content does not travel by
+ * the log. A database of this node alone may have the name of one of the group. It then gives up that name, unless both are
+ * multi-leader: in that case it becomes this node's replica of the group's database, just as two nodes replicate databases of the
+ * same name.
+ *
+ * Entries are applied in order, in batches. Consecutive changes of one database become one turn. After a crash the last entries
+ * may be applied again. A single-leader database knows the last entry that changed it, and skips repeated ones: otherwise a
+ * revision that was purged or forgotten since would return, and take a sequence that the other replicas do not give. Other
+ * entries change nothing the second time.
+ */
+
+import type { Database } from '../../database/database.ts';
+import { type CreateOptions, type Databases, isSystemDatabase } from '../../database/databases.ts';
+import type { Replication, ReplicationChoice } from '../../database/model.ts';
+import { adminsOnly } from '../../database/settings.ts';
+import { assert } from '../../errors.ts';
+import type { Store } from '../../store/store.ts';
+import { isLogged, isPulled } from '../../strategies.ts';
+import type { CommittedEntry } from '../group/group.ts';
+import { clusterGroup } from '../group/kinds.ts';
+import type { LogPosition } from '../group/raft/entry.ts';
+import type { StateMachine } from '../group/state-machine.ts';
+import { AppliedLog } from './applied-log.ts';
+import type { Command, DatabaseRef } from './commands.ts';
+import { decodeCommand } from './commands.ts';
+import { enterLineage, identityIn } from './feed-lineage.ts';
+import type { GroupContent, ToldDatabase } from './group-content.ts';
+import { isContent, LogTurns } from './log-turns.ts';
+import { identityOf, incarnationOf, replicationOf, withReplacedOwner } from './replication-choice.ts';
+import { nameAside } from './set-aside.ts';
+
+export interface CatalogContext {
+  readonly store: Store;
+  readonly databases: Databases;
+  readonly diskUuid: string;
+  /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
+  readonly region?: (() => string | undefined) | undefined;
+  /** Called when a database of this node alone had to give its name to one of the group. */
+  readonly onMovedAside: (name: string, newName: string) => void;
+  /**
+   * Resolves when data that the disk damaged was fetched from another node, or could have been. No entry can be applied to
+   * damaged data.
+   */
+  readonly repair?: () => Promise<void>;
+}
+
+export class Catalog implements StateMachine, GroupContent {
+  readonly log: AppliedLog;
+  readonly #context: CatalogContext;
+  readonly #names = new Map<DatabaseRef, string>();
+  #forced: LogPosition | undefined;
+
+  constructor(context: CatalogContext) {
+    this.#context = context;
+    this.log = new AppliedLog({ ...context, group: clusterGroup });
+    this.#readNames();
+  }
+
+  appliedIndex(): number {
+    return this.log.index;
+  }
+
+  apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
+    return this.log.apply(entries, through, (news) => this.#apply(news, through, isAwaited));
+  }
+
+  enterLineage(forced: LogPosition): Promise<void> {
+    return this.alone(async () => {
+      if (this.#forced?.term !== forced.term) await enterLineage(this.#context, this.#names, forced);
+      this.#forced = forced;
+    });
+  }
+
+  /** Runs work while no entries are applied. */
+  alone<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.log.alone(work);
+  }
+
+  /** The names that the group's databases have on this node. */
+  names(): ReadonlyMap<DatabaseRef, string> {
+    return this.#names;
+  }
+
+  /** The names of the databases whose content the log carries. */
+  loggedNames(): ReadonlyMap<DatabaseRef, string> {
+    return new Map([...this.#names].filter(([reference]) => this.#isLogged(reference)));
+  }
+
+  carries(name: string): boolean {
+    return isLogged(this.#context.databases.replication(name));
+  }
+
+  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link alone}. */
+  stateInstalled(index: number): void {
+    this.log.stateInstalled(index);
+    this.#forced = undefined;
+    this.#names.clear();
+    this.#readNames();
+  }
+
+  /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
+  replicaOf({ choice, identity, name, reference }: ToldDatabase): string | undefined {
+    const { databases } = this.#context;
+    const known = this.#names.get(reference);
+    if (known !== undefined && identityOf(databases, known) === identity) return known;
+    // The replicas of a region are equal, so no other content can become one.
+    if (!isPulled(choice) || this.#region() !== undefined || !databases.has(name)) return undefined;
+    return databases.replication(name).reference === undefined ? name : undefined;
+  }
+
+  /** The options with which this node creates its replica. */
+  createOptions({ choice, identity, reference }: ToldDatabase): CreateOptions {
+    const region = isPulled(choice) ? this.#region() : undefined;
+    return {
+      incarnation: incarnationOf(choice, { identity, place: region ?? this.#context.diskUuid }),
+      replication: replicationOf(choice, { reference, identity, region }),
+    };
+  }
+
+  #region(): string | undefined {
+    return this.#context.region?.();
+  }
+
+  /**
+   * Renames a database of this node alone, so that one of the group can have its name.
+   * @param into the identity of that one, if the documents then move into it
+   */
+  async makeRoom(name: string, into?: string): Promise<void> {
+    const { databases } = this.#context;
+    const isInTheWay = databases.has(name) && databases.replication(name).reference === undefined;
+    if (isInTheWay) await this.setAside(name, into);
+  }
+
+  /** Renames a database that the group does not have, or does not have any more. It becomes a database of this node alone. */
+  async setAside(name: string, into?: string): Promise<void> {
+    const { databases, onMovedAside } = this.#context;
+    const database = databases.get(name);
+    // Under another name, `_users` loses the access rules of a system database. Only admins may read its password hashes.
+    if (isSystemDatabase(name)) await database.setSecurity(adminsOnly);
+    const newName = nameAside(name, database.incarnation);
+    const replication =
+      into === undefined
+        ? undefined
+        : ({ strategy: 'multi-leader', movesInto: name, movesIntoIdentity: into } as const);
+    await databases.setAside(name, newName, replication);
+    for (const [reference, known] of this.#names) if (known === name) this.#names.delete(reference);
+    onMovedAside(name, newName);
+  }
+
+  #readNames(): void {
+    const { databases } = this.#context;
+    for (const name of databases.names()) {
+      const { reference } = databases.replication(name);
+      if (reference !== undefined) this.#names.set(reference, name);
+    }
+  }
+
+  async #apply(
+    entries: readonly CommittedEntry[],
+    through: LogPosition,
+    isAwaited: () => boolean,
+  ): Promise<void> {
+    const turns = new LogTurns({
+      store: this.#context.store,
+      log: this.log,
+      database: (reference) => this.database(reference),
+      // The other databases take nothing but settings from this log. They keep their counters when a state is fetched.
+      isCounted: (reference) => this.#isLogged(reference),
+    });
+    for (const { index, term, data } of entries) {
+      const command = decodeCommand(data);
+      if (isContent(command)) {
+        const taking = turns.take(index, command);
+        if (taking !== undefined) await taking;
+        continue;
+      }
+      await turns.contentsDone();
+      if (command.kind === 'create') await this.#create(index, command);
+      else if (command.kind === 'drop') {
+        await turns.runAll();
+        await this.#drop(command.database, { index, term });
+      } else {
+        await turns.runOf(command.database);
+        await this.#configure(command);
+      }
+    }
+    await turns.end(through, isAwaited);
+  }
+
+  /** Undefined for a database that was dropped. */
+  database(reference: DatabaseRef): Database | undefined {
+    const name = this.#names.get(reference);
+    return name === undefined ? undefined : this.#context.databases.get(name);
+  }
+
+  async #create(
+    reference: number,
+    { name, incarnation, replication: choice }: Extract<Command, { kind: 'create' }>,
+  ): Promise<void> {
+    const { databases } = this.#context;
+    const identity = identityIn(this.#forced, { reference, identity: incarnation, choice });
+    const told = { name, reference, identity, choice };
+    // Either a crash repeated this entry, or two creations of one name were on their way at once. The first creation counts.
+    if (databases.has(name) && databases.replication(name).reference !== undefined) return;
+    if (this.replicaOf(told) === undefined) {
+      await this.makeRoom(name, isPulled(choice) && this.#region() !== undefined ? identity : undefined);
+      await databases.create(name, this.createOptions(told));
+    } else await this.#adopt(told);
+    this.#names.set(reference, name);
+  }
+
+  /**
+   * Makes a database of this node alone the replica of one of the group. It keeps content and incarnation; its writes take
+   * another way.
+   */
+  async #adopt(told: ToldDatabase): Promise<void> {
+    const { databases, store } = this.#context;
+    const { name } = told;
+    const { incarnation } = databases.get(name);
+    const { replication } = this.createOptions(told);
+    const placed = [{ name, number: databases.numberOf(name), incarnation, replication }];
+    await databases.exchange({ placed, dropped: [] }, async (operations) => {
+      await store.commit(operations);
+      return true;
+    });
+  }
+
+  /**
+   * Records in the same batch that everything up to this entry is applied. A crash must not repeat earlier entries without this
+   * database: a second creation of its name, which lost to the first, would then win.
+   */
+  async #drop(reference: DatabaseRef, position: LogPosition): Promise<void> {
+    const name = this.#names.get(reference);
+    if (name === undefined) return;
+    this.#names.delete(reference);
+    try {
+      await this.#context.databases.drop(name, [this.log.operation(position)]);
+    } catch (error) {
+      this.#names.set(reference, name);
+      throw error;
+    }
+    this.log.reached(position.index);
+  }
+
+  async #configure(command: Extract<Command, { kind: 'configure' | 'replace_owner' }>): Promise<void> {
+    const { databases } = this.#context;
+    const name = this.#names.get(command.database);
+    if (name === undefined) return;
+    const present = databases.replication(name);
+    const changed =
+      command.kind === 'configure'
+        ? configured(present, command.replication)
+        : withReplacedOwner(present, command);
+    await databases.configure(name, changed);
+  }
+
+  #isLogged(reference: DatabaseRef): boolean {
+    const name = this.#names.get(reference);
+    return name !== undefined && isLogged(this.#context.databases.replication(name));
+  }
+}
+
+function configured(present: Replication, choice: ReplicationChoice): Replication {
+  assert(present.strategy === choice.strategy, 'a database keeps its strategy');
+  return { ...present, ...choice } as Replication;
+}

@@ -1,0 +1,217 @@
+/**
+ * The commands in a group's log: changes that every replica applies in the same order.
+ *
+ * The leader has checked them, so a replica decides nothing: a document write carries the revision that it makes. A crash may
+ * repeat the last commands, which change nothing the second time.
+ *
+ * Bytes: u8 format · u32 header length · header (JSON, tells the lengths of what follows) · bodies, one after the other.
+ * Ordinary document writes have a format of their own (write-codec.ts).
+ */
+
+import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../../database/model.ts';
+import type { DatabaseSettings } from '../../database/settings.ts';
+import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
+import { readJsonText, writeJsonText } from '../../document/json-text.ts';
+import type { Revision } from '../../document/revision.ts';
+import type { Stamp } from '../../document/stamp.ts';
+import { bytesIn, joined } from '../../peers/peer-frames.ts';
+import { joinInTurns } from '../../runtime/join-in-turns.ts';
+import { UnappliableError } from '../group/state-machine.ts';
+import { decodeWrite, encodeWrite, isWriteFormat } from './write-codec.ts';
+
+const FORMAT = 1;
+const FIXED_BYTES = 5;
+const AT_ONCE_BYTES = 2_000_000;
+
+const encoder = new TextEncoder();
+
+/** A database of the group, named by the index of the entry that created it: a name may be used again, an index never. */
+export type DatabaseRef = number;
+
+export interface LoggedRevision {
+  readonly id: string;
+  readonly revision: Revision;
+  /** The path from the revision back at least to its parent. */
+  readonly path: RevisionPath;
+  readonly deleted: boolean;
+  readonly attachments: readonly AttachmentStub[];
+  readonly body: Uint8Array;
+  /** All parents of a merge. Only the log of a region has this, and the next one. */
+  readonly parents?: readonly Revision[] | undefined;
+  readonly stamp?: Stamp | undefined;
+}
+
+/** Only the log of a region has this: a forced membership of the cluster may use a reference a second time. */
+interface NamedTwice {
+  /** The identity of the database. */
+  readonly identity?: string;
+}
+
+export type Command =
+  | {
+      readonly kind: 'create';
+      readonly name: string;
+      /** The identity of the database. Each node takes its incarnation from it; see replication-choice.ts. */
+      readonly incarnation: string;
+      readonly replication: ReplicationChoice;
+    }
+  | { readonly kind: 'drop'; readonly database: DatabaseRef }
+  /** Changes the settings of the replication. The strategy stays. */
+  | {
+      readonly kind: 'configure';
+      readonly database: DatabaseRef;
+      readonly replication: ReplicationChoice;
+    }
+  /** An owner of a leaderless database that is gone for good gives its place to another node; see withReplacedOwner. */
+  | {
+      readonly kind: 'replace_owner';
+      readonly database: DatabaseRef;
+      readonly node: string;
+      readonly by: ReplicaOwner;
+    }
+  | {
+      readonly kind: 'settings';
+      readonly database: DatabaseRef;
+      readonly change: Partial<DatabaseSettings>;
+    }
+  | (NamedTwice & {
+      readonly kind: 'write';
+      readonly database: DatabaseRef;
+      readonly revisions: readonly LoggedRevision[];
+      /** A client may hear of this write before it is committed. A node that holds it alone must therefore not throw it away. */
+      readonly isToldEarly?: true;
+    })
+  | (NamedTwice & {
+      readonly kind: 'local';
+      readonly database: DatabaseRef;
+      readonly id: string;
+      /** `0-N`: the revision that the write makes. */
+      readonly revision: string;
+      /** Undefined: the write deletes the document. */
+      readonly body: Uint8Array | undefined;
+    })
+  | (NamedTwice & {
+      readonly kind: 'purge';
+      readonly database: DatabaseRef;
+      readonly request: readonly (readonly [id: string, revisions: readonly string[]])[];
+    })
+  | (NamedTwice & {
+      readonly kind: 'chunk';
+      readonly database: DatabaseRef;
+      readonly chunkSet: string;
+      readonly index: number;
+      readonly bytes: Uint8Array;
+    })
+  | (NamedTwice & {
+      readonly kind: 'blob';
+      readonly database: DatabaseRef;
+      readonly blob: string;
+      readonly digest: string;
+      readonly length: number;
+      readonly chunkSet: string;
+    });
+
+export function encodeCommand(command: Command): Uint8Array {
+  return joined(piecesOfCommand(command));
+}
+
+/** Does the same as {@link encodeCommand}. A long command is encoded in several turns of the event loop, so the result is a promise. */
+export function encodeCommandInTurns(command: Command): Uint8Array | Promise<Uint8Array> {
+  const pieces = piecesOfCommand(command);
+  return bytesIn(pieces) > AT_ONCE_BYTES ? joinInTurns(pieces) : joined(pieces);
+}
+
+function piecesOfCommand(command: Command): readonly Uint8Array[] {
+  return (command.kind === 'write' ? encodeWrite(command) : undefined) ?? encodeGeneral(command);
+}
+
+function encodeGeneral(command: Command): readonly Uint8Array[] {
+  const bodies: Uint8Array[] = [];
+  const header = encoder.encode(writeJsonText(headerOf(command, bodies)));
+  const fixed = Buffer.alloc(FIXED_BYTES);
+  fixed[0] = FORMAT;
+  fixed.writeUInt32BE(header.length, 1);
+  return [fixed, header, ...bodies];
+}
+
+/** @throws UnappliableError for bytes that no node of this version wrote */
+export function decodeCommand(bytes: Uint8Array): Command {
+  if (isWriteFormat(bytes[0])) return decodeWrite(bytes);
+  if (bytes[0] !== FORMAT)
+    throw new UnappliableError(`A log entry has the format ${bytes[0]}: a later version of Tercet wrote it.`);
+  const headerEnd = FIXED_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
+  const header = readJsonText(bytes.subarray(FIXED_BYTES, headerEnd)) as Header;
+  let at = headerEnd;
+  const body = (length: number) => {
+    at += length;
+    return bytes.subarray(at - length, at);
+  };
+  return commandOf(header, body);
+}
+
+type Bodiless<Part extends { readonly body?: unknown }> = Omit<Part, 'body'> & { readonly length: number };
+
+/** Logs from before there were other strategies have `ack` here, and no `replication`. */
+interface SingleLeaderOnly {
+  readonly ack?: AckSettings;
+}
+
+type Header =
+  | Exclude<Command, { kind: 'write' | 'local' | 'chunk' | 'create' | 'configure' }>
+  | (Extract<Command, { kind: 'create' | 'configure' }> & SingleLeaderOnly)
+  | (Omit<Extract<Command, { kind: 'write' }>, 'revisions'> & {
+      readonly revisions: readonly Bodiless<LoggedRevision>[];
+    })
+  | (Omit<Extract<Command, { kind: 'local' }>, 'body'> & { readonly length: number })
+  | (Omit<Extract<Command, { kind: 'chunk' }>, 'bytes'> & { readonly length: number });
+
+/** The length of a body that is absent. An empty body has the length 0. */
+const ABSENT = -1;
+
+function headerOf(command: Command, bodies: Uint8Array[]): Header {
+  switch (command.kind) {
+    case 'write': {
+      const revisions = command.revisions.map(({ body, ...rest }) => {
+        bodies.push(body);
+        return { ...rest, length: body.length };
+      });
+      return { ...command, revisions };
+    }
+    case 'local': {
+      const { body, ...rest } = command;
+      if (body !== undefined) bodies.push(body);
+      return { ...rest, length: body?.length ?? ABSENT };
+    }
+    case 'chunk': {
+      const { bytes, ...rest } = command;
+      bodies.push(bytes);
+      return { ...rest, length: bytes.length };
+    }
+    default:
+      return command;
+  }
+}
+
+function commandOf(header: Header, body: (length: number) => Uint8Array): Command {
+  switch (header.kind) {
+    case 'write': {
+      const revisions = header.revisions.map(({ length, ...rest }) => ({ ...rest, body: body(length) }));
+      return { ...header, revisions };
+    }
+    case 'local': {
+      const { length, ...rest } = header;
+      return { ...rest, body: length === ABSENT ? undefined : body(length) };
+    }
+    case 'chunk': {
+      const { length, ...rest } = header;
+      return { ...rest, bytes: body(length) };
+    }
+    case 'create':
+    case 'configure': {
+      const { ack, ...rest } = header;
+      return ack === undefined ? rest : { ...rest, replication: { strategy: 'single-leader', ack } };
+    }
+    default:
+      return header;
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * A single-leader database counts its changes under another incarnation after a membership was forced.
+ *
+ *     log:  create "ledger" 5f1c…   writes   membership forced in term 19b2…   writes   create "orders" 77aa…
+ *                                                                                              │
+ *     ledger counts under 5f1c… , then under 5f1c….19b2…                                orders under 77aa…
+ *
+ * The lost side counts its acknowledged writes under 5f1c…, too, so the same place may stand for different changes on the two
+ * sides. Each replica therefore takes the new incarnation before it applies entries that only the forced membership committed.
+ * Both sides share everything that the replica has by then. So a token, old or new, always stands for the changes it was given
+ * for.
+ */
+
+import type { Databases } from '../../database/databases.ts';
+import type { ReplicationChoice } from '../../database/model.ts';
+import type { Store } from '../../store/store.ts';
+import { isLogged } from '../../strategies.ts';
+import type { LogPosition } from '../group/raft/entry.ts';
+import type { DatabaseRef } from './commands.ts';
+import { identityOf } from './replication-choice.ts';
+
+interface Named {
+  readonly reference: DatabaseRef;
+  /** The identity in the log or of a replica. It may have a lineage already, as `5f1c….19b2…` does. */
+  readonly identity: string;
+  readonly choice: Pick<ReplicationChoice, 'strategy'>;
+}
+
+/** The identity with which a database was created. Both sides of a forced membership have it. */
+export function originOf(identity: string): string {
+  return identity.split('.', 1)[0]!;
+}
+
+/** The group's database here that was created with this identity. Later lineages do not matter. */
+export function referenceOf(
+  databases: Databases,
+  names: ReadonlyMap<DatabaseRef, string>,
+  identity: string,
+): DatabaseRef | undefined {
+  for (const [reference, name] of names) {
+    if (databases.has(name) && originOf(identityOf(databases, name)) === originOf(identity)) return reference;
+  }
+  return undefined;
+}
+
+/**
+ * The identity of a database under a forced membership. Every replica computes the same one, however often.
+ * @param forced the entry that forced the membership under which entries are applied; undefined: none did
+ */
+export function identityIn(forced: LogPosition | undefined, { choice, identity, reference }: Named): string {
+  if (forced === undefined || !isLogged(choice) || reference > forced.index) return identity;
+  const [created, lineage = '0'] = identity.split('.');
+  return forced.term > Number.parseInt(lineage, 16) ? `${created}.${forced.term.toString(16)}` : identity;
+}
+
+/**
+ * Gives the databases their new incarnations. Their changes feeds end and tell clients to try again, as when a fetched state
+ * replaces the data here.
+ */
+export async function enterLineage(
+  { databases, store }: { readonly databases: Databases; readonly store: Store },
+  names: ReadonlyMap<DatabaseRef, string>,
+  forced: LogPosition,
+): Promise<void> {
+  const placed = [...names].flatMap(([reference, name]) => {
+    const { incarnation: identity } = databases.get(name);
+    const replication = databases.replication(name);
+    const incarnation = identityIn(forced, { reference, identity, choice: replication });
+    return incarnation === identity
+      ? []
+      : [{ name, number: databases.numberOf(name), incarnation, replication }];
+  });
+  if (placed.length === 0) return;
+  await databases.exchange({ placed, dropped: [] }, async (operations) => {
+    await store.commit(operations);
+    return true;
+  });
+}

@@ -1,0 +1,193 @@
+/**
+ * How a database of the group is replicated: the settings in the log, and the settings that each node derives from them.
+ *
+ *     log: create "cart", identity 7f3a…, leaderless     n1: incarnation of its own, from identity and disk
+ *                                                        n2: another one
+ *
+ * An incarnation names one sequence of changes (see replication/position.ts). The replicas of a single-leader database apply one
+ * log and count alike, so they share the incarnation in the log. The replicas of other databases count each on its own. A token
+ * of one of them must be foreign to the others, and to the same node with another disk: otherwise a client that changes nodes
+ * would skip changes. All nodes know such a database by its identity.
+ */
+
+import type { Databases } from '../../database/databases.ts';
+import type { ReplicaOwner, Replication, ReplicationChoice } from '../../database/model.ts';
+import { failure } from '../../errors.ts';
+import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import type { OwnerReplacement } from '../../services/services.ts';
+import { isLogged, isPulled } from '../../strategies.ts';
+import type { MemberStatus } from '../group/group.ts';
+import { diskOf } from '../group/node-id.ts';
+import type { DatabaseRef } from './commands.ts';
+
+const incarnationLength = 16;
+
+/** The settings that a user chose, without those that the group adds. */
+export function choiceOf(replication: Replication): ReplicationChoice {
+  switch (replication.strategy) {
+    case 'multi-leader':
+      return { strategy: replication.strategy };
+    case 'single-leader':
+      return { strategy: replication.strategy, ack: replication.ack };
+    case 'leaderless': {
+      const { owners, settings, strategy } = replication;
+      return { strategy, settings, ...(owners && { owners }) };
+    }
+  }
+}
+
+export function replicationOf(
+  choice: ReplicationChoice,
+  {
+    reference,
+    identity,
+    region,
+  }: { readonly reference: DatabaseRef; readonly identity: string; readonly region?: string | undefined },
+): Replication {
+  if (isLogged(choice)) return { ...choice, reference };
+  const own = { reference, identity };
+  return isPulled(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
+}
+
+/**
+ * Gives the same incarnation for the same place, whether the node learned of the database from the log or from a fetched state.
+ * @param place the disk whose replica counts by itself, or the region whose replicas count alike
+ */
+export function incarnationOf(
+  choice: ReplicationChoice,
+  { identity, place }: { readonly identity: string; readonly place: string },
+): string {
+  if (isLogged(choice)) return identity;
+  return digest128(Buffer.from(`${identity} ${place}`)).slice(0, incarnationLength);
+}
+
+/** Chooses N of these nodes for a database of that identity, always the same ones. */
+export type PlaceOwners = (question: {
+  readonly identity: string;
+  readonly nodes: readonly string[];
+  readonly n: number;
+}) => readonly string[];
+
+interface Placing {
+  readonly identity: string;
+  readonly members: readonly MemberStatus[];
+  readonly place: PlaceOwners;
+}
+
+/**
+ * Only voters can own replicas. A witness has no documents. A learner may never become a voter, and a database keeps its owners.
+ */
+export function canOwn({ kind }: Pick<MemberStatus, 'kind'>): boolean {
+  return kind === 'voter';
+}
+
+/**
+ * Adds the owners of a new leaderless database. The log names them, because owners that follow the members would change with
+ * them, and the quorums before and after could have no node in common.
+ * @throws TercetError `bad_request` when fewer than N nodes can be owners
+ */
+export function withOwners(
+  choice: ReplicationChoice,
+  { identity, members, place }: Placing,
+): ReplicationChoice {
+  if (choice.settings === undefined) return choice;
+  const { n } = choice.settings;
+  const disks = new Map(members.filter(canOwn).map(({ id, name }) => [name, diskOf(id)]));
+  if (n > disks.size) {
+    throw failure('bad_request', `n=${n} replicas need as many voters; the cluster has ${disks.size}.`);
+  }
+  const nodes = place({ identity, nodes: [...disks.keys()], n });
+  return { ...choice, owners: nodes.map((node) => ({ node, disk: disks.get(node)! })) };
+}
+
+/**
+ * @throws TercetError `bad_request` for another N: a new owner has to be filled first, and the others have to wait for one that
+ * goes
+ */
+export function mustKeepOwners(present: ReplicationChoice, wanted: ReplicationChoice): void {
+  if (present.settings === undefined || wanted.settings === undefined) return;
+  const { n } = present.settings;
+  if (wanted.settings.n !== n)
+    throw failure(
+      'bad_request',
+      `The database keeps its n=${n} replicas: name one of \`owners\` more to raise that.`,
+    );
+}
+
+/**
+ * The new owner as the log will name it. It takes the place of the one that goes.
+ * @throws TercetError `bad_request`; `precondition_failed` while the old owner may still answer requests
+ */
+export function replacingOwner(
+  present: Replication,
+  { by, node }: OwnerReplacement,
+  { joined, members }: { readonly joined: string; readonly members: readonly MemberStatus[] },
+): ReplicaOwner {
+  const { owners } = present;
+  if (owners === undefined) {
+    throw failure(
+      'bad_request',
+      'The database has no owners that were chosen: it follows the list of nodes.',
+    );
+  }
+  if (!owners.some((owner) => owner.node === node)) throw failure('bad_request', `${node} is no owner.`);
+  if (owners.some((owner) => owner.node === by)) throw failure('bad_request', `${by} is an owner already.`);
+  const successor = members.find((member) => member.name === by && canOwn(member));
+  if (successor === undefined) throw failure('bad_request', `${by} is no voter of the cluster.`);
+  if (members.some(({ name }) => name === node)) {
+    throw failure(
+      'precondition_failed',
+      `${node} is a member of the cluster: only an owner that is gone for good is replaced. Stop it, and take it out with "tercet node remove ${node}" first.`,
+    );
+  }
+  return { node: by, disk: diskOf(successor.id), joined };
+}
+
+interface OtherOwners {
+  readonly nodes: readonly string[];
+  readonly settings: LeaderlessSettings;
+  readonly joined: string;
+  readonly members: readonly MemberStatus[];
+}
+
+/**
+ * The same choice with these owners. New ones are marked as joined, because they have to be filled. @throws TercetError
+ * `bad_request`
+ */
+export function withOtherOwners(
+  present: Replication,
+  { joined, members, nodes, settings }: OtherOwners,
+): ReplicationChoice {
+  if (present.owners === undefined) {
+    throw failure('bad_request', 'The database has no owners that were chosen.');
+  }
+  const known = present.owners;
+  const owners = nodes.map((node): ReplicaOwner => {
+    const owner = known.find((each) => each.node === node);
+    if (owner !== undefined) return owner;
+    const member = members.find((each) => each.name === node && canOwn(each));
+    if (member === undefined) throw failure('bad_request', `${node} is no voter of the cluster.`);
+    return { node, disk: diskOf(member.id), joined };
+  });
+  return { strategy: present.strategy, settings, owners };
+}
+
+/** Applies a replacement from the log. It changes nothing if the owner was replaced in the meantime. */
+export function withReplacedOwner(
+  present: Replication,
+  { by, node }: { readonly node: string; readonly by: ReplicaOwner },
+): Replication {
+  if (present.owners === undefined) return present;
+  const { owners } = present;
+  if (owners.some((owner) => owner.node === by.node)) return present;
+  const replaced = (owner: ReplicaOwner) => [...(owner.replaced ?? []), node];
+  const changed = owners.map((owner) => (owner.node === node ? { ...by, replaced: replaced(owner) } : owner));
+  return { ...present, owners: changed };
+}
+
+/** The identity by which the group knows a database on this node. */
+export function identityOf(databases: Databases, name: string): string {
+  const replication = databases.replication(name);
+  return 'identity' in replication ? replication.identity : databases.get(name).incarnation;
+}

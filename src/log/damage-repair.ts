@@ -1,0 +1,89 @@
+/**
+ * Repairs single-leader databases that the disk of this node damaged. It fetches them whole from the leader, as a node does that
+ * was away too long (state-transfer/target.ts). The same revisions come with the same sequences.
+ *
+ *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept
+ *
+ * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
+ */
+
+import type { Databases } from '../database/databases.ts';
+import type { Log } from '../runtime/log.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { databaseNumberOf } from '../store/keys.ts';
+import type { Store } from '../store/store.ts';
+import type { Catalog } from './catalog/catalog.ts';
+import type { Group, StateNeed } from './group/group.ts';
+
+export interface DamageRepairContext {
+  readonly store: Pick<Store, 'damage'>;
+  readonly databases: Databases;
+  readonly catalog: Pick<Catalog, 'loggedNames'>;
+  readonly group: () => Pick<Group, 'status' | 'transferLeadership'>;
+  readonly target: { readonly need: (need: StateNeed) => void; readonly settled: () => Promise<void> };
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const lookMs = 1_000;
+
+export class DamageRepair {
+  readonly #context: DamageRepairContext;
+  #cancelNext: () => void = () => {};
+  /** The names of the damaged databases that the log mentioned last. */
+  #told = '';
+  #isStopped = false;
+
+  constructor(context: DamageRepairContext) {
+    this.#context = context;
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    const { clock, onDefect } = this.#context;
+    this.#cancelNext = clock.after(lookMs, () => {
+      void this.#repair()
+        .catch(onDefect)
+        .then(() => this.start());
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelNext();
+  }
+
+  async #repair(): Promise<void> {
+    const { group, log, target } = this.#context;
+    const found = this.#damaged();
+    const names = found.map(([, name]) => name).join(', ');
+    if (names !== this.#told && names !== '') log.warn({ databases: names }, 'the disk damaged databases');
+    this.#told = names;
+    if (found.length === 0) return;
+    const damaged = found.map(([reference]) => reference);
+    const { applied, leader, members, role } = group().status();
+    // A node without peers has nowhere to fetch from: only a backup helps.
+    if (members.length < 2 || leader === undefined) return;
+    if (role === 'leader') {
+      const outcome = await group().transferLeadership(undefined);
+      log.warn(
+        { outcome },
+        'the disk damaged data of this leader: it asked another node to lead, to fetch the data from there',
+      );
+      return;
+    }
+    log.warn({ from: leader, databases: names }, 'databases that the disk damaged are fetched anew');
+    target.need({ from: leader, atLeast: applied, scope: 'changes', damaged });
+    await target.settled();
+  }
+
+  /** The damaged databases, with the references that the group has for them. */
+  #damaged(): readonly (readonly [reference: number, name: string])[] {
+    const { catalog, databases, store } = this.#context;
+    const { keys } = store.damage();
+    if (keys.length === 0) return [];
+    const numbers = new Set(keys.map(databaseNumberOf));
+    return [...catalog.loggedNames()].filter(([, name]) => numbers.has(databases.numberOf(name)));
+  }
+}

@@ -1,0 +1,109 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { promoteHere } from '../../cluster/promotion.ts';
+import { until } from '../../peers/test-peers.ts';
+import {
+  closeMembers,
+  createDisk,
+  leaderOf,
+  restart,
+  startMembers,
+  type TestMember,
+  untilApplied,
+  write,
+} from './test-groups.ts';
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await closeMembers();
+});
+
+/** Each of two nodes is forced to lead a group of one. The second one gets the higher lineage. */
+async function startTwoSides(): Promise<[TestMember, TestMember]> {
+  const [first, second] = (await startMembers('n1', 'n2')) as [TestMember, TestMember];
+  await write(await leaderOf([first, second]), 'both');
+  await untilApplied([first, second], ['both']);
+  for (const member of [first, second]) {
+    member.setCut(true);
+    await until(() => expect(member.group.status().role).not.toBe('leader'));
+  }
+  expect(await first.group.forcePromotion([])).toBe('elected');
+  expect(await second.group.forcePromotion([])).toBe('elected');
+  return [first, second];
+}
+
+it('of two sides that are forced in the same millisecond one gives way', async () => {
+  vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+  const [first, second] = await startTwoSides();
+  first.setCut(false);
+  second.setCut(false);
+  await until(() => expect(first.group.status()).toMatchObject({ leader: 'n2', fencedOut: true }));
+});
+
+function kindsOn({ group }: TestMember): readonly string[] {
+  return group.status().members.map(({ name, kind }) => `${name} ${kind}`);
+}
+
+it('two sides that were both forced find each other again, and the one that was forced later leads', async () => {
+  const [first, second] = await startTwoSides();
+  expect(await write(first, 'first')).toMatchObject({ kind: 'acknowledged' });
+  expect(await write(second, 'second')).toMatchObject({ kind: 'acknowledged' });
+  first.setCut(false);
+  second.setCut(false);
+  await until(() => expect(first.group.status()).toMatchObject({ leader: 'n2', fencedOut: true }));
+});
+
+it('a node that is expected back comes back on a new disk as what it was, and the old one is let go', async () => {
+  const [first, second] = await startTwoSides();
+  second.setCut(false);
+  expect(second.group.status().leftBehind).toMatchObject([{ name: 'n1' }]);
+  const back = await restart(first, { peers: ['n2'], disk: createDisk() });
+  await until(() => expect(kindsOn(second).toSorted()).toEqual(['n1 voter', 'n2 voter']));
+  await until(() => expect(second.group.status().leftBehind).toBeUndefined());
+  await untilApplied([back], ['both']);
+});
+
+it('a node that is expected back can be given up', async () => {
+  const [, second] = await startTwoSides();
+  expect(await second.group.removeMember('n1')).toBe('committed');
+  expect(second.group.status().leftBehind).toBeUndefined();
+  expect(await second.group.removeMember('n1')).toBe('no_such_member');
+});
+
+it('a learner goes on alone where no voter is left, with all that it has', async () => {
+  const [first, second] = (await startMembers('n1', 'n2')) as [TestMember, TestMember];
+  const leader = await leaderOf([first, second]);
+  const learner = leader === first ? second : first;
+  await write(leader, 'a');
+  expect(await leader.group.removeMember(learner.name)).toBe('committed');
+  expect(await leader.group.addMember({ name: learner.name, kind: 'learner' })).toBe('committed');
+  await untilApplied([learner], ['a']);
+  await until(() => expect(kindsOn(learner)).toContain(`${learner.name} learner`));
+  await leader.close();
+  const wish = { dryRun: false, force: true };
+  expect(await promoteHere(learner.group, wish, 'elected')).toMatchObject({ ok: true, leader: learner.name });
+  expect(await write(learner, 'b')).toMatchObject({ kind: 'acknowledged' });
+  expect(kindsOn(learner)).toEqual([`${learner.name} voter`]);
+});
+
+it('whom a forced leader went on without is forced in turn, where that one is gone for good before it took anybody in', async () => {
+  const members = await startMembers('n1', 'n2', 'n3');
+  await write(await leaderOf(members), 'a');
+  await untilApplied(members, ['a']);
+  const [first, second, third] = members as [TestMember, TestMember, TestMember];
+  for (const other of [first, second]) other.setCut(true);
+  await until(() => expect(third.group.status().leader).toBeUndefined());
+  expect(await third.group.forcePromotion([])).toBe('elected');
+  // This node hears the others, but they do not hear it.
+  vi.spyOn(first.group, 'serve').mockRejectedValue(new Error('lost'));
+  first.setCut(false);
+  await until(() => expect(first.group.status().fencedOut).toBe(true));
+  await third.close();
+  const wish = { dryRun: false, force: true };
+  await until(async () => expect(first.group.status().leader).toBeUndefined());
+  expect(await promoteHere(first.group, wish, 'elected')).toMatchObject({ ok: true, leader: 'n1' });
+  vi.restoreAllMocks();
+  second.setCut(false);
+  await until(() => expect(kindsOn(first).toSorted()).toEqual(['n1 voter', 'n2 voter']));
+  await write(first, 'b');
+  await untilApplied([first, second], ['a', 'b']);
+});

@@ -1,0 +1,436 @@
+/**
+ * The replication group of a cluster, in a real node: one log of entries in one order, on the disks of all its members.
+ *
+ *   const group = await openGroup({ store, diskUuid, self: 'n1', peers: ['n2', 'n3'], transport, stateMachine, … });
+ *   const result = await group.propose(bytes, ack);           // on the leader; elsewhere 'rejected', with its name
+ *   const { index } = await group.readBarrier();              // on any member: what is applied here is not stale
+ *
+ * The state machine knows the meaning of the entries, and the core (src/log/group/raft/raft.ts) keeps them safe. This file holds the
+ * promises to both sides of the group. replica.ts runs the core over the node's store, founding.ts founds a group, and joining.ts
+ * takes in a node with a new disk. A node that was away longer than the log reaches catches up by
+ * log/state-transfer/target.ts.
+ *
+ * 1. Every promise that was given out is settled once, also when the disk fails or the group is closed.
+ * 2. `rejected` means that the entry is in no log and never will be. Every less certain outcome is `unknown`.
+ * 3. A listener hears of a change after `status` shows it.
+ */
+
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { NodeId } from '../../replication/strategy.ts';
+import type { Log } from '../../runtime/log.ts';
+import type { Clock, Random } from '../../runtime/ports.ts';
+import type { Operation, Store } from '../../store/store.ts';
+import {
+  type AdmissionOutcome,
+  GroupAdministration,
+  type Newcomer,
+  type SurveyedMember,
+} from './administration.ts';
+import { GroupCaller } from './caller.ts';
+import { decodeLetter } from './codec.ts';
+import { GroupHome } from './home.ts';
+import { callKind, letterKind, truncateKind } from './kinds.ts';
+import type { AckRule, Receipt } from './raft/ack-policy.ts';
+import {
+  asIndex,
+  type Epoch,
+  type LogIndex,
+  type LogPosition,
+  type MemberKind,
+  type StatePoint,
+  type Term,
+} from './raft/entry.ts';
+import type {
+  MembershipOutcome,
+  PromotionOutcome,
+  ProposalRejection,
+  RoleName,
+  TransferOutcome,
+} from './raft/events.ts';
+import { statePoint } from './raft/raft.ts';
+import type { CommittedMembership, Removal } from './removal.ts';
+import type { FetchedState } from './replica.ts';
+import { type GroupSettings, groupDefaults } from './settings.ts';
+import type { Split } from './split.ts';
+import type { StateMachine } from './state-machine.ts';
+import type { GroupStanding } from './status.ts';
+import { decodeThrough } from './truncation.ts';
+import { GroupUpkeep } from './upkeep.ts';
+
+export interface CommittedEntry extends LogPosition {
+  readonly data: Uint8Array;
+}
+
+export type ProposalResult =
+  | {
+      readonly kind: 'acknowledged';
+      /** See AckOutcome. */
+      readonly outcome: 'met' | 'degraded' | 'timed_out';
+      readonly receipt: Receipt;
+      readonly index: LogIndex;
+      readonly term: Term;
+    }
+  /** The proposal definitely did not happen. `leader`: the name of the node to ask, if known. */
+  | {
+      readonly kind: 'rejected';
+      readonly reason: ProposalRejection | 'no_group';
+      readonly leader: string | undefined;
+    }
+  /** Leadership, or this node's disk, was lost. The entry may be committed, or come back as a recovered one. */
+  | { readonly kind: 'unknown' };
+
+export interface MemberStatus {
+  /** Name and disk, as `n1#0a1b2c3d`. */
+  readonly id: string;
+  readonly name: string;
+  readonly kind: MemberKind;
+  /** The address that the group has for the member. */
+  readonly url?: string | undefined;
+  /** Only the leader knows this and the properties below. */
+  readonly match?: number;
+  readonly lagEntries?: number;
+  /** For how many milliseconds the member has lacked entries; 0 if it has all. */
+  readonly lagMs?: number;
+  readonly lastHeardMs?: number;
+  /** The member was heard so lately that it counts as present. */
+  readonly isInTouch?: boolean;
+}
+
+export interface GroupStatus {
+  readonly self: string;
+  /** Name and disk of this node. */
+  readonly id: string;
+  readonly role: RoleName;
+  readonly term: number;
+  readonly leader: string | undefined;
+  readonly commit: number;
+  readonly applied: number;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** The leaders of the log and their terms, oldest first. */
+  readonly epochs: readonly Epoch[];
+  /** Empty if this node was not taken into a group yet. */
+  readonly members: readonly MemberStatus[];
+  /** Members that a forced membership left behind, and that are expected back; undefined: there are none. */
+  readonly leftBehind?: readonly Pick<MemberStatus, 'id' | 'name' | 'url'>[] | undefined;
+  /** This node leads, and has applied everything that earlier leaders committed. */
+  readonly leaderReady: boolean;
+  /** This node knows its group, or waits to be taken into the one that is there. */
+  readonly founded: boolean;
+  /** This node has no part in a group and may not found one: another node has to take it in. */
+  readonly awaitsAdmission: boolean;
+  /** A majority went on without this node. */
+  readonly fencedOut: boolean;
+  /** Another member says that this node was removed; see removal.ts. */
+  readonly removal?: Removal | undefined;
+  /** Peers that belong to another group; see split.ts. Listeners are not told of it. */
+  readonly split?: Split | undefined;
+  /** The term in which a membership was last forced; 0: never. Undefined: not known here. */
+  readonly lineage?: number;
+  /** The disk of this node lost writes that it had confirmed, and the node was not taken in again yet. */
+  readonly isForgetful?: boolean;
+  /** The store does not take writes: the replica has stopped until it does. */
+  readonly stopped: boolean;
+}
+
+export interface ReadBarrier {
+  readonly index: number;
+  readonly by: 'quorum' | 'lease';
+}
+
+export interface Group {
+  status(): GroupStatus;
+  /** Replaces the disk's uuid in the id of this member after the disk lost writes; undefined: it lost none. */
+  renewedDisk(): string | undefined;
+  /** The part of {@link status} that every request needs, without the cost of the rest. */
+  standing(): GroupStanding;
+  propose(data: Uint8Array, ack: AckRule): Promise<ProposalResult>;
+  /**
+   * Resolves once everything that was acknowledged before the call is applied here. Works on any node.
+   * @throws TercetError `service_unavailable` when no leader could confirm it in time, `removed_from_cluster`
+   */
+  readBarrier(): Promise<ReadBarrier>;
+  /** @throws TercetError service_unavailable when `index` is not applied here within `timeoutMs` */
+  appliedThrough(index: number, timeoutMs: number): Promise<void>;
+  /**
+   * Calls back once the entry is applied here, or once this node does not lead. In that case the next leader settles the entry
+   * before it checks anything. The call does not make applying faster.
+   */
+  whenSettled(index: number, callback: () => void): void;
+  /** Makes the group apply entries as soon as it can, until the returned function is called. */
+  expedite(): () => void;
+  /**
+   * How old the data here may be, in milliseconds: everything that was acknowledged earlier is applied. Undefined: unknown. After
+   * each call the group goes on confirming in the background for a while, which keeps the value small.
+   */
+  stalenessMs(): number | undefined;
+  /** Calls `listener` after a change of role, leader, term, members or readiness, until the returned function is called. */
+  onChange(listener: (status: GroupStatus) => void): () => void;
+  /** The members of the group, for a node that may have been removed; undefined: this node is no member itself. */
+  committedMembership(): CommittedMembership | undefined;
+  /** Makes the leader hand over, whichever node that is. `to` is a node's name; undefined: the voter whose log is furthest. */
+  transferLeadership(to: string | undefined): Promise<TransferOutcome>;
+  /** Makes this node stand for leader. If another node leads, that one hands over first. */
+  promote(): Promise<PromotionOutcome>;
+  /**
+   * This node goes on with these nodes (and itself) although the majority is lost, which is then fenced out. Entries that only
+   * the others had are given up until these come back.
+   */
+  forcePromotion(voters: readonly string[]): Promise<PromotionOutcome>;
+  /** Asks every member, within a second or so. */
+  survey(): Promise<readonly SurveyedMember[]>;
+  /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
+  addMember(newcomer: Newcomer): Promise<AdmissionOutcome>;
+  promoteLearner(name: string): Promise<MembershipOutcome>;
+  /**
+   * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
+   * misses it.
+   */
+  removeMember(name: string): Promise<MembershipOutcome>;
+  /**
+   * The facts that a node needs to install the state that is applied here through `index`; undefined: they are not known here.
+   */
+  statePoint(index: number): StatePoint | undefined;
+  /** See GroupReplica.installState. */
+  installState(state: FetchedState, operations: readonly Operation[]): Promise<(() => void) | undefined>;
+  /** Call this when the machine of that node says that no process listens there any more. */
+  peerGone(name: string): void;
+  /** For the transport's `onMessage`. @throws GarbageError */
+  receive(from: string, kind: number, bytes: Uint8Array): void;
+  /** For the transport's `onRequest`; undefined for a kind that another part answers. */
+  serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined;
+  /** Hands leadership over within a few seconds, if this node leads and another one could. */
+  handOver(): Promise<void>;
+  /** Hands leadership over first, within a few seconds. The store may be closed afterwards. */
+  close(): Promise<void>;
+}
+
+/** A state that this node needs, because the log of the group no longer reaches back to it. */
+export interface StateNeed {
+  /** The name of a node that has the state. */
+  readonly from: string;
+  /** The state must include at least this index. */
+  readonly atLeast: number;
+  /** `whole`: the state that is applied here is not the group's. */
+  readonly scope: 'changes' | 'whole';
+  /** References of databases that the disk damaged. They come whole, although the log reaches back to this node. */
+  readonly damaged?: readonly number[];
+}
+
+export interface GroupOptions {
+  /** The number of the group on this node: see node-groups.ts. Default: the cluster's. */
+  readonly number?: number;
+  readonly store: Store;
+  /** In hex. The uuid is made with the disk, so a wiped disk has another one. */
+  readonly diskUuid: string;
+  /** This node's name. */
+  readonly self: string;
+  /** The names of all other nodes that belong to the group from the start. */
+  readonly peers: readonly string[];
+  /** The address of a node, this one included, as far as this node was told. The membership carries it. Default: none. */
+  readonly urlOf?: (name: string) => string | undefined;
+  /** Whether the node may found a group. Otherwise it waits until its peers take it into theirs. Default: yes. */
+  readonly mayFound?: boolean;
+  /**
+   * The founder's state machine has a state that no entry of the log made. Other members then fetch it. Only for a group that one
+   * node founds. Default: no.
+   */
+  readonly hasState?: boolean;
+  /** Whether the group takes in this node when it asks. Default: the peers, unless this node may not found a group. */
+  readonly isExpected?: (name: string) => boolean;
+  /** Its handlers call {@link Group.receive} and {@link Group.serve}. */
+  readonly transport: Pick<PeerTransport, 'send' | 'request'>;
+  /**
+   * Asks another node for its {@link Group.committedMembership}, even if there is no stream to that node any more. Never rejects.
+   */
+  readonly askMembership: (peer: string) => Promise<CommittedMembership | undefined>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly stateMachine: StateMachine;
+  /**
+   * Takes entries of one epoch that left this node's log without being committed; some may have been acknowledged (async).
+   * Resolves once the leader has them, after which this node forgets them. Until then it is called again, also after a restart.
+   */
+  readonly onRecovered: (entries: readonly CommittedEntry[], epoch: Term) => Promise<void>;
+  /** Called again and again until {@link Group.installState}. */
+  readonly onStateNeeded: (need: StateNeed) => void;
+  /** Called with errors that are defects of the program. */
+  readonly onDefect: (error: unknown) => void;
+  readonly settings?: Partial<GroupSettings>;
+}
+
+/** Opens the group that the store holds. Founding or joining one goes on in the background. */
+export async function openGroup(options: GroupOptions): Promise<Group> {
+  const home = new GroupHome(options, { ...groupDefaults, ...options.settings });
+  await home.open();
+  const group = new NodeGroup(home);
+  await group.start();
+  return group;
+}
+
+class NodeGroup implements Group {
+  readonly #home: GroupHome;
+  readonly #caller: GroupCaller;
+  readonly #administration: GroupAdministration;
+  readonly #upkeep: GroupUpkeep;
+  #closing: Promise<void> | undefined;
+
+  constructor(home: GroupHome) {
+    this.#home = home;
+    this.#caller = new GroupCaller(home);
+    this.#administration = new GroupAdministration(home, this.#caller);
+    this.#upkeep = new GroupUpkeep(home, this.#caller);
+  }
+
+  /** A node without peers needs no other node's answer: it founds its group and leads it at once. */
+  async start(): Promise<void> {
+    const firstRound = this.#upkeep.start();
+    if (this.#home.options.peers.length > 0) return;
+    await firstRound;
+    const { members } = this.status();
+    if (members.length !== 1 || this.#home.settings.raft.leaderChoice !== 'elected') return;
+    if ((await this.#home.desk.promote()) !== 'elected') return;
+    await this.#home.until(({ leaderReady }) => leaderReady, this.#home.settings.handOverMsMax);
+  }
+
+  status(): GroupStatus {
+    const { split } = this.#upkeep;
+    const status = this.#home.status();
+    return split === undefined ? status : { ...status, split };
+  }
+
+  standing(): GroupStanding {
+    return this.#home.standing();
+  }
+
+  renewedDisk(): string | undefined {
+    return this.#home.renewedDisk;
+  }
+
+  propose(data: Uint8Array, ack: AckRule): Promise<ProposalResult> {
+    return this.#home.desk.propose(data, ack);
+  }
+
+  readBarrier(): Promise<ReadBarrier> {
+    return this.#home.reads.barrier();
+  }
+
+  appliedThrough(index: number, timeoutMs: number): Promise<void> {
+    return this.#home.reads.appliedThrough(index, timeoutMs);
+  }
+
+  whenSettled(index: number, callback: () => void): void {
+    if (this.#home.standing().leaderReady) this.#home.reads.whenSettled(index, callback);
+    else callback();
+  }
+
+  expedite(): () => void {
+    return this.#home.reads.expedite();
+  }
+
+  stalenessMs(): number | undefined {
+    return this.#home.reads.stalenessMs();
+  }
+
+  committedMembership(): CommittedMembership | undefined {
+    return this.#home.committedMembership();
+  }
+
+  onChange(listener: (status: GroupStatus) => void): () => void {
+    return this.#home.onChange(listener);
+  }
+
+  transferLeadership(to: string | undefined): Promise<TransferOutcome> {
+    return this.#administration.transfer(to);
+  }
+
+  promote(): Promise<PromotionOutcome> {
+    return this.#administration.promote();
+  }
+
+  forcePromotion(voters: readonly string[]): Promise<PromotionOutcome> {
+    return this.#administration.force(voters);
+  }
+
+  survey(): Promise<readonly SurveyedMember[]> {
+    return this.#administration.survey();
+  }
+
+  addMember(newcomer: Newcomer): Promise<AdmissionOutcome> {
+    return this.#administration.add(newcomer);
+  }
+
+  promoteLearner(name: string): Promise<MembershipOutcome> {
+    return this.#administration.promoteLearner(name);
+  }
+
+  removeMember(name: string): Promise<MembershipOutcome> {
+    return this.#administration.remove(name);
+  }
+
+  statePoint(index: number): StatePoint | undefined {
+    const raft = this.#home.replica?.raft;
+    const isKnown = raft !== undefined && index >= raft.log.start.index && index <= raft.commit;
+    return isKnown ? statePoint(raft, asIndex(index)) : undefined;
+  }
+
+  async installState(...state: Parameters<Group['installState']>): ReturnType<Group['installState']> {
+    return this.#home.replica?.installState(...state);
+  }
+
+  receive(from: string, kind: number, bytes: Uint8Array): void {
+    const { id, options, replica } = this.#home;
+    if (kind === letterKind) {
+      const letter = decodeLetter(alone(bytes), { fromName: from, toName: options.self });
+      if (letter.to === id) replica?.receive(letter.from, letter.message);
+    } else if (kind === truncateKind) {
+      const through = Math.min(decodeThrough(bytes), replica?.appliedIndex ?? 0);
+      if (this.standing().leader === from)
+        replica?.request({ kind: 'truncate_prefix', through: asIndex(through) });
+    }
+  }
+
+  peerGone(name: string): void {
+    const member = this.status().members.find((each) => each.name === name);
+    if (member !== undefined) this.#home.replica?.request({ kind: 'gone', node: member.id as NodeId });
+  }
+
+  serve(_from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
+    return kind === callKind ? this.#caller.serve(bytes) : undefined;
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  /** Asks again if the first successor is busy, or gone. Without a successor the others would first have to miss this leader. */
+  async handOver(): Promise<void> {
+    const { desk, options, settings } = this.#home;
+    const { members, self } = this.status();
+    const hasSuccessor = members.some(({ name, kind }) => kind === 'voter' && name !== self);
+    // If leaders are appointed, no other node becomes one because this node restarts.
+    if (settings.raft.leaderChoice !== 'elected' || !hasSuccessor) return;
+    const deadline = options.clock.monotonic() + settings.handOverMsMax;
+    const isOver = this.#home.until(({ role }) => role !== 'leader', settings.handOverMsMax);
+    for (let isAgain = false; options.clock.monotonic() < deadline; isAgain = true) {
+      // Writes were refused during the last attempt. In this short pause, writes that wait for a leader find one.
+      const hasLeft = isAgain && (await this.#home.until(({ role }) => role !== 'leader', settings.retryMs));
+      if (hasLeft || this.status().role !== 'leader') return;
+      const outcome = await Promise.race([desk.transfer(undefined), isOver]);
+      if (outcome !== 'timed_out') return;
+    }
+  }
+
+  async #close(): Promise<void> {
+    this.#upkeep.stop();
+    await this.handOver();
+    await this.#home.stop();
+  }
+}
+
+/** The log keeps entries for a long time. A short message is copied, since its bytes are part of a larger buffer. */
+function alone(bytes: Uint8Array): Uint8Array {
+  return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+}

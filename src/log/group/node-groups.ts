@@ -1,0 +1,74 @@
+/**
+ * Several groups on one node. Each has a number, which is the same on all its members, and members of its own.
+ *
+ *     group 1, the cluster's      n1  n2  n3  n4
+ *     group 2                     n1  n2
+ *     group 3                             n3  n4
+ *
+ * Every group keeps its log and its record in a part of the store that its number names. Frames of the cluster's group travel as
+ * they are; those of another group travel in a frame that names the group.
+ *
+ *     u32 group │ u8 kind │ the frame's own content
+ */
+
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { type MessageBytes, piecesOf } from '../../peers/peer-frames.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { Group, GroupOptions } from './group.ts';
+import { clusterGroup, numberedKind } from './kinds.ts';
+
+const headBytes = 5;
+
+export class NodeGroups {
+  readonly #transport: Pick<PeerTransport, 'send' | 'request'>;
+  readonly #groups = new Map<number, Pick<Group, 'receive' | 'serve'>>();
+
+  constructor(transport: Pick<PeerTransport, 'send' | 'request'>) {
+    this.#transport = transport;
+  }
+
+  /** The transport from a group's member here to its members on other nodes: for {@link GroupOptions.transport}. */
+  transportOf(group: number): GroupOptions['transport'] {
+    if (group === clusterGroup) return this.#transport;
+    return {
+      send: (peer, kind, bytes, order) =>
+        this.#transport.send(peer, numberedKind, wrapped(group, kind, bytes), order),
+      request: (peer, kind, bytes, options) =>
+        this.#transport.request(peer, numberedKind, wrapped(group, kind, bytes), options),
+    };
+  }
+
+  /** Delivers frames to the group, until the returned function is called. */
+  add(number: number, group: Pick<Group, 'receive' | 'serve'>): () => void {
+    this.#groups.set(number, group);
+    return () => this.#groups.delete(number);
+  }
+
+  /** For the transport's `onMessage`. Frames of a group that this node has no part in are dropped. @throws GarbageError */
+  receive(from: string, kind: number, bytes: Uint8Array): void {
+    const frame = addressed(kind, bytes);
+    this.#groups.get(frame.group)?.receive(from, frame.kind, frame.said);
+  }
+
+  /** For the transport's `onRequest`; undefined for a kind, or a group, that this node does not know. */
+  serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
+    const frame = addressed(kind, bytes);
+    return this.#groups.get(frame.group)?.serve(from, frame.kind, frame.said);
+  }
+}
+
+function wrapped(group: number, kind: number, said: MessageBytes): MessageBytes {
+  return [new ByteWriter(headBytes).u32(group).u8(kind).written(), ...piecesOf(said)];
+}
+
+interface Addressed {
+  readonly group: number;
+  readonly kind: number;
+  readonly said: Uint8Array;
+}
+
+function addressed(kind: number, bytes: Uint8Array): Addressed {
+  if (kind !== numberedKind) return { group: clusterGroup, kind, said: bytes };
+  const reader = new ByteReader(bytes);
+  return { group: reader.u32(), kind: reader.u8(), said: reader.rest() };
+}

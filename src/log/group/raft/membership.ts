@@ -1,0 +1,140 @@
+/**
+ * The members of a group, and how they may change.
+ *
+ * One member changes at a time: then every majority of the old membership has a member in common with every majority
+ * of the new one, and no two leaders can be elected by halves of a group that disagree about who is in it (thesis
+ * §4.1). A membership counts as soon as it is in the log, committed or not, and stops counting when it is truncated.
+ *
+ * The one-at-a-time rule alone was found unsafe: a leader deposed in the middle of a change can come back, and two
+ * changes made in different terms then meet without a common majority. Hence a leader proposes no change before it has
+ * committed an entry of its own term (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
+ *
+ * Left out: joint consensus (thesis §4.3). Replacing a member takes two changes.
+ */
+
+import type { NodeId } from '../../../replication/strategy.ts';
+import type { LogIndex, Member, MemberKind, Membership, Term } from './entry.ts';
+
+export type MembershipChange =
+  /** Takes a node in as a learner; it gets everything and counts for nothing. */
+  | { readonly kind: 'add_learner'; readonly node: NodeId; readonly url?: string }
+  /** Takes a node in as a witness. */
+  | { readonly kind: 'add_witness'; readonly node: NodeId; readonly url?: string }
+  /** A learner that has caught up becomes a voter. */
+  | { readonly kind: 'promote_learner'; readonly node: NodeId }
+  /** A member is reached elsewhere from now on; who counts does not change. */
+  | { readonly kind: 'move'; readonly node: NodeId; readonly url: string }
+  /** Removes a member, or one that was left behind and is not expected back any more. */
+  | { readonly kind: 'remove'; readonly node: NodeId };
+
+/** The membership after a change, or the reason why there is none. */
+export type ChangeResult =
+  | { readonly kind: 'changed'; readonly membership: Membership }
+  | { readonly kind: 'already_so' }
+  | { readonly kind: 'no_such_member' }
+  | { readonly kind: 'last_voter' };
+
+export function changed(membership: Membership, change: MembershipChange): ChangeResult {
+  switch (change.kind) {
+    case 'add_learner':
+      return added(membership, change, 'learner');
+    case 'add_witness':
+      return added(membership, change, 'witness');
+    case 'promote_learner':
+      return promoted(membership, change.node);
+    case 'move':
+      return moved(membership, change);
+    case 'remove':
+      return removed(membership, change.node);
+  }
+}
+
+function added(
+  membership: Membership,
+  { node, url }: { readonly node: NodeId; readonly url?: string },
+  kind: MemberKind,
+): ChangeResult {
+  if (memberOf(membership, node) !== undefined) return { kind: 'already_so' };
+  const member: Member = { id: node, kind, ...(url !== undefined && { url }) };
+  return withMembers(withoutLeftBehind(membership, node), [...membership.members, member]);
+}
+
+function promoted(membership: Membership, node: NodeId): ChangeResult {
+  const member = memberOf(membership, node);
+  if (member === undefined) return { kind: 'no_such_member' };
+  if (member.kind !== 'learner') return { kind: 'already_so' };
+  return withMembers(membership, replaced(membership, { ...member, kind: 'voter' }));
+}
+
+function moved(
+  membership: Membership,
+  { node, url }: { readonly node: NodeId; readonly url: string },
+): ChangeResult {
+  const member = memberOf(membership, node);
+  if (member === undefined) return { kind: 'no_such_member' };
+  if (member.url === url) return { kind: 'already_so' };
+  return withMembers(membership, replaced(membership, { ...member, url }));
+}
+
+function replaced({ members }: Membership, member: Member): readonly Member[] {
+  return members.map((other) => (other.id === member.id ? member : other));
+}
+
+function removed(membership: Membership, node: NodeId): ChangeResult {
+  if (memberOf(membership, node) === undefined) {
+    const kept = withoutLeftBehind(membership, node);
+    return kept === membership ? { kind: 'no_such_member' } : { kind: 'changed', membership: kept };
+  }
+  const rest = membership.members.filter((member) => member.id !== node);
+  // Witnesses alone could elect no leader, and hold no document.
+  if (!rest.some((member) => member.kind === 'voter')) return { kind: 'last_voter' };
+  return withMembers(membership, rest);
+}
+
+function withMembers(membership: Membership, members: readonly Member[]): ChangeResult {
+  return { kind: 'changed', membership: { ...membership, members } };
+}
+
+/** The membership with which the rest of a group goes on. */
+export function forced(
+  before: Membership | undefined,
+  { members, lineage }: Pick<Membership, 'members' | 'lineage'>,
+): Membership {
+  const known = [...(before?.members ?? []), ...(before?.leftBehind ?? [])];
+  const missing = known.filter(({ id }) => !members.some((member) => member.id === id));
+  return withLeftBehind({ members, lineage }, missing);
+}
+
+/** Returns the same object if the node was not left behind. */
+function withoutLeftBehind(membership: Membership, node: NodeId): Membership {
+  const { leftBehind = [], ...rest } = membership;
+  const missing = leftBehind.filter(({ id }) => id !== node);
+  return missing.length === leftBehind.length ? membership : withLeftBehind(rest, missing);
+}
+
+function withLeftBehind(membership: Membership, leftBehind: readonly Member[]): Membership {
+  return leftBehind.length === 0 ? membership : { ...membership, leftBehind };
+}
+
+export function memberOf(membership: Membership, node: NodeId): Member | undefined {
+  return membership.members.find((member) => member.id === node);
+}
+
+/** The members whose votes and positions count: voters and witnesses. */
+export function electors(membership: Membership): readonly Member[] {
+  return membership.members.filter((member) => member.kind !== 'learner');
+}
+
+/**
+ * Whether the members have a say. They have none if this replica has heard of a later lineage: others went on without this
+ * membership, so it elects no leader any more.
+ */
+export function hasSay(membership: Membership | undefined, lineage: Term): membership is Membership {
+  return membership !== undefined && membership.lineage === lineage;
+}
+
+/** A membership and its place in the log. */
+export interface PlacedMembership {
+  readonly index: LogIndex;
+  readonly membership: Membership;
+}

@@ -1,0 +1,218 @@
+/**
+ * Linearizable reads without writing to the log (thesis §6.4).
+ *
+ * A read must see every write that was acknowledged before the read began. The leader notes its commit index at that moment. Then
+ * it makes sure that it still led: it asks all members, and waits until a majority has answered a round of heartbeats that began
+ * after the read. The writes of any later leader are then later than the read.
+ *
+ *     read a ─► round 5 begins ─────────► majority answers 5 ─► a is ready
+ *            read b, read c wait ───────► round 6 begins for both ─► …
+ *
+ * One round serves all reads that waited for it. A new leader first commits an entry of its own term: before that it does not
+ * know how far earlier leaders committed.
+ *
+ * A lease saves the round. A majority that answered a round sent at tick t votes for no other candidate before t +
+ * electionTicksMin on its own clocks. A leader that has tried to hand over told its successor to ignore this, so it has no lease
+ * for the rest of its term.
+ *
+ * A follower asks the leader for an index, once for all waiting reads. It answers them when it has applied entries through that
+ * index.
+ */
+
+import { reachedBy } from '../../../replication/quorum.ts';
+import type { NodeId } from '../../../replication/strategy.ts';
+import type { LogIndex } from './entry.ts';
+import type { ReadRefusal } from './events.ts';
+import { isFencedOut, membershipOf } from './log-changes.ts';
+import { memberOf } from './membership.ts';
+import { notify, send } from './outbox.ts';
+import type { FollowerRole, LeaderRole, Raft } from './state.ts';
+
+export type ReadProof = 'quorum' | 'lease';
+
+type ReadOrigin =
+  | { readonly kind: 'here'; readonly id: number }
+  | { readonly kind: 'follower'; readonly node: NodeId; readonly request: number };
+
+export interface LeaderReads {
+  /** Reads from before the first commit of the term. */
+  early: ReadOrigin[];
+  waiting: { readonly origin: ReadOrigin; readonly index: LogIndex; readonly round: number }[];
+  /** The last round of heartbeats that was sent. */
+  round: number;
+  confirmedRound: number;
+  /** When the rounds after `confirmedRound` were sent. */
+  sent: { readonly round: number; readonly at: number }[];
+  leaseUntil: number;
+  isLeaseForfeited: boolean;
+}
+
+export function createLeaderReads(): LeaderReads {
+  return {
+    early: [],
+    waiting: [],
+    round: 0,
+    confirmedRound: 0,
+    sent: [],
+    leaseUntil: Number.NEGATIVE_INFINITY,
+    isLeaseForfeited: false,
+  };
+}
+
+interface WaitingRead {
+  readonly id: number;
+  readonly deadline: number;
+}
+
+interface AskedRead extends WaitingRead {
+  /** The first question that was sent after the read began. The answer to it, or to any later one, is new enough. */
+  readonly since: number;
+}
+
+export interface FollowerReads {
+  /** Reads for which no question was sent yet. */
+  queued: WaitingRead[];
+  /** Reads for which a question was sent, the latest one at `sentAt`. */
+  asked:
+    | { readonly request: number; readonly reads: readonly AskedRead[]; readonly sentAt: number }
+    | undefined;
+}
+
+export function createFollowerReads(): FollowerReads {
+  return { queued: [], asked: undefined };
+}
+
+function hasLease(raft: Raft, { reads }: LeaderRole): boolean {
+  return raft.options.leaderChoice === 'elected' && !reads.isLeaseForfeited && raft.now < reads.leaseUntil;
+}
+
+export function readOnLeader(raft: Raft, role: LeaderRole, origin: ReadOrigin): void {
+  const { reads } = role;
+  if (raft.commit < role.epochIndex) reads.early.push(origin);
+  else if (hasLease(raft, role)) answer(raft, origin, raft.commit, 'lease');
+  else reads.waiting.push({ origin, index: raft.commit, round: reads.round + 1 });
+}
+
+function answer(raft: Raft, origin: ReadOrigin, index: LogIndex, by: ReadProof): void {
+  if (origin.kind === 'here') notify(raft, { kind: 'read_ready', id: origin.id, index, by });
+  else send(raft, origin.node, { kind: 'read_index_response', request: origin.request, index, by });
+}
+
+/**
+ * Answers the reads that heartbeat rounds have confirmed. `rounds` has the last round that each elector answered, the leader's
+ * own included.
+ */
+export function settleReads(raft: Raft, role: LeaderRole, rounds: readonly number[], majority: number): void {
+  const { reads } = role;
+  if (raft.commit >= role.epochIndex && reads.early.length > 0) {
+    const early = reads.early;
+    reads.early = [];
+    for (const origin of early) readOnLeader(raft, role, origin);
+  }
+  const confirmed = reachedBy(majority, rounds);
+  if (confirmed <= reads.confirmedRound) return;
+  reads.confirmedRound = confirmed;
+  extendLease(raft, reads, confirmed);
+  const ready = reads.waiting.filter((read) => read.round <= confirmed);
+  reads.waiting = reads.waiting.filter((read) => read.round > confirmed);
+  for (const { origin, index } of ready) answer(raft, origin, index, 'quorum');
+}
+
+function extendLease(raft: Raft, reads: LeaderReads, confirmed: number): void {
+  const sentAt = reads.sent.find((sent) => sent.round === confirmed)?.at;
+  reads.sent = reads.sent.filter((sent) => sent.round > confirmed);
+  if (sentAt !== undefined && raft.options.leaseTicks > 0)
+    reads.leaseUntil = sentAt + raft.options.leaseTicks;
+}
+
+/** Whether reads wait for a round that has not begun, and no earlier round is still on its way. */
+export function needsRound({ reads }: LeaderRole): boolean {
+  const next = reads.waiting.at(-1)?.round;
+  return next !== undefined && next > reads.round && reads.confirmedRound === reads.round;
+}
+
+export function refuseLeaderReads(raft: Raft, { reads }: LeaderRole): void {
+  const origins = [...reads.early, ...reads.waiting.map((read) => read.origin)];
+  for (const origin of origins) {
+    if (origin.kind === 'here')
+      notify(raft, { kind: 'read_refused', id: origin.id, reason: 'leadership_lost' });
+  }
+}
+
+export function readOnFollower(raft: Raft, role: FollowerRole, id: number): void {
+  const membership = membershipOf(raft);
+  // A witness could learn which index is new enough, but it has no documents to read.
+  if (membership !== undefined && memberOf(membership, raft.self)?.kind === 'witness') {
+    notify(raft, { kind: 'read_refused', id, reason: 'witness' });
+    return;
+  }
+  if (role.leader === undefined) {
+    notify(raft, { kind: 'read_refused', id, reason: 'no_leader' });
+    return;
+  }
+  // A forced membership went on without this replica. Its state does not count until it has fetched the group's.
+  if (isFencedOut(raft)) {
+    notify(raft, { kind: 'read_refused', id, reason: 'no_leader' });
+    return;
+  }
+  role.reads.queued.push({ id, deadline: raft.now + raft.options.readTicksMax });
+  askForIndex(raft, role);
+}
+
+function askForIndex(raft: Raft, role: FollowerRole): void {
+  const { reads, leader } = role;
+  if (leader === undefined || reads.asked !== undefined || reads.queued.length === 0) return;
+  ask(raft, reads, leader);
+}
+
+function ask(raft: Raft, reads: FollowerReads, leader: NodeId): void {
+  const request = raft.nextReadRequest;
+  raft.nextReadRequest += 1;
+  const queued = reads.queued.map((read) => ({ ...read, since: request }));
+  reads.asked = { request, reads: [...(reads.asked?.reads ?? []), ...queued], sentAt: raft.now };
+  reads.queued = [];
+  send(raft, leader, { kind: 'read_index_request', request });
+}
+
+/**
+ * If a leader answers slowly, there may be a later question already. Its answer to an earlier one still counts for the reads that
+ * began before that one.
+ */
+export function receiveReadIndex(
+  raft: Raft,
+  role: FollowerRole,
+  { request, index, by }: { readonly request: number; readonly index: LogIndex; readonly by: ReadProof },
+): void {
+  const { reads } = role;
+  if (reads.asked === undefined || request > reads.asked.request) return;
+  const { reads: asked, request: latest } = reads.asked;
+  for (const { id, since } of asked)
+    if (since <= request) notify(raft, { kind: 'read_ready', id, index, by });
+  const left = asked.filter(({ since }) => since > request);
+  reads.asked = request === latest || left.length === 0 ? undefined : { ...reads.asked, reads: left };
+  askForIndex(raft, role);
+}
+
+/** Asks again if a question or its answer was lost. Refuses reads that have waited too long. */
+export function tickFollowerReads(raft: Raft, role: FollowerRole): void {
+  const { leader, reads } = role;
+  const all = [...(reads.asked?.reads ?? []), ...reads.queued];
+  if (all.length === 0) return;
+  const isLate = ({ deadline }: WaitingRead) => raft.now >= deadline;
+  refuse(raft, all.filter(isLate), 'timed_out');
+  reads.queued = reads.queued.filter((read) => !isLate(read));
+  if (reads.asked === undefined) return;
+  const left = reads.asked.reads.filter((read) => !isLate(read));
+  const isOverdue = raft.now - reads.asked.sentAt >= 2 * raft.options.heartbeatTicks;
+  reads.asked = left.length === 0 ? undefined : { ...reads.asked, reads: left };
+  if (left.length > 0 && isOverdue && leader !== undefined) ask(raft, reads, leader);
+  else askForIndex(raft, role);
+}
+
+export function refuseFollowerReads(raft: Raft, { reads }: FollowerRole): void {
+  refuse(raft, [...(reads.asked?.reads ?? []), ...reads.queued], 'no_leader');
+}
+
+function refuse(raft: Raft, reads: readonly WaitingRead[], reason: ReadRefusal): void {
+  for (const { id } of reads) notify(raft, { kind: 'read_refused', id, reason });
+}

@@ -1,0 +1,187 @@
+/** The state of a Raft core, and its options. Only the files of this folder change it, only within a step. */
+
+import type { NodeId } from '../../../replication/strategy.ts';
+import type { AckRule, Durability } from './ack-policy.ts';
+import type { Epoch, LogIndex, LogPosition, Term } from './entry.ts';
+import type { RaftEffect, RoleName, StateScope } from './events.ts';
+import type { Log } from './log.ts';
+import type { PlacedMembership } from './membership.ts';
+import type { CandidacyReason } from './messages.ts';
+import type { Outbox } from './outbox.ts';
+import type { Progress } from './progress.ts';
+import type { FollowerReads, LeaderReads } from './reads.ts';
+
+export interface RaftOptions {
+  /**
+   * `elected`: a replica that misses the leader stands. `appointed`: only the leader of the latest epoch stands by itself;
+   * another one does when it is told to `promote`. Equal on all replicas of a group.
+   */
+  readonly leaderChoice: 'elected' | 'appointed';
+  readonly heartbeatTicks: number;
+  /** A replica stands after a silence drawn from this range; must be several heartbeats. */
+  readonly electionTicksMin: number;
+  /** The end of that range, which is not included. */
+  readonly electionTicksMax: number;
+  /**
+   * For how long after a confirmed heartbeat round a leader answers reads without asking again; 0: never. This assumes that no
+   * follower counts `electionTicksMin` while a leader counts this many ticks. Only with elected leaders.
+   */
+  readonly leaseTicks: number;
+  /** The most bytes of one append. At least one entry goes, whatever its size. */
+  readonly appendBytesMax: number;
+  /** The most appends on their way to one follower. */
+  readonly inflightAppendsMax: number;
+  readonly inflightBytesMax: number;
+  /** Proposals beyond this much uncommitted data are rejected. */
+  readonly uncommittedBytesMax: number;
+  /** A learner at most this many entries behind may become a voter. */
+  readonly promotionLagEntriesMax: number;
+  /** If a follower has not finished fetching a state after so long, it is offered the state again. */
+  readonly stateTransferTicksMax: number;
+  /**
+   * A disk that is silent for so long counts as dead. Its replica hands leadership over, and neither stands nor votes. This is
+   * longer than a busy disk takes to sync a large batch, because an election costs more than a wait.
+   */
+  readonly diskSilenceTicksMax: number;
+  /** A follower refuses a read if the leader gives no index in this time. */
+  readonly readTicksMax: number;
+}
+
+/** For ticks of 25 ms: heartbeats every 50 ms, elections after 300 to 600 ms of silence. */
+export const raftDefaults: RaftOptions = {
+  leaderChoice: 'elected',
+  heartbeatTicks: 2,
+  electionTicksMin: 12,
+  electionTicksMax: 24,
+  leaseTicks: 0,
+  appendBytesMax: 1_000_000,
+  inflightAppendsMax: 64,
+  inflightBytesMax: 16_000_000,
+  uncommittedBytesMax: 64_000_000,
+  promotionLagEntriesMax: 1_000,
+  stateTransferTicksMax: 400,
+  diskSilenceTicksMax: 100,
+  readTicksMax: 80,
+};
+
+interface StateAsked {
+  readonly from: NodeId;
+  readonly atTick: number;
+  readonly scope: StateScope;
+}
+
+export interface FollowerRole {
+  readonly kind: 'follower';
+  /** Undefined until a leader was heard in this term. */
+  leader: NodeId | undefined;
+  readonly reads: FollowerReads;
+}
+
+export interface PreCandidateRole {
+  readonly kind: 'pre_candidate';
+  readonly answers: Map<NodeId, boolean>;
+  readonly reason: 'timeout' | 'appointment';
+  readonly promotion: number | undefined;
+}
+
+export interface CandidateRole {
+  readonly kind: 'candidate';
+  readonly answers: Map<NodeId, boolean>;
+  /** The candidate's own vote counts when this ticket is durable. */
+  readonly ownVoteTicket: number;
+  /** `force`: no other votes are needed. */
+  readonly reason: CandidacyReason | 'force';
+  /** Id of the request to stand, if there was one. */
+  readonly promotion: number | undefined;
+}
+
+/** A proposal whose client has no answer yet. */
+export interface PendingAck {
+  readonly id: number;
+  readonly position: LogPosition;
+  readonly rule: AckRule;
+  /** Tick at which the rule's timeout ends; Infinity with `block`. */
+  readonly deadline: number;
+}
+
+/** A proposal from the time when this replica led. */
+export interface LeftOpen extends PendingAck {
+  /** How far each member had the log when this replica stopped leading. */
+  readonly known: Durability;
+  readonly lineage: Term;
+}
+
+export interface Transfer {
+  /** Undefined: the leader began the transfer by itself. */
+  readonly id: number | undefined;
+  readonly to: NodeId;
+  readonly deadline: number;
+  /** The target was told to stand. */
+  readonly isTold: boolean;
+}
+
+export interface LeaderRole {
+  readonly kind: 'leader';
+  /** The progress of every other member. */
+  readonly progress: Map<NodeId, Progress>;
+  /** Index of the entry that began this term. */
+  readonly epochIndex: LogIndex;
+  pending: PendingAck[];
+  uncommittedBytes: number;
+  heartbeatAt: number;
+  /** When the leader last spoke to the members that were left behind. */
+  greetedAt: number;
+  readonly reads: LeaderReads;
+  transfer: Transfer | undefined;
+  /** A membership change under way: the client's id and the entry's index. */
+  change: { readonly id: number; readonly index: LogIndex } | undefined;
+}
+
+export type Role = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole;
+
+export interface Told {
+  readonly role: RoleName;
+  readonly term: Term | undefined;
+  readonly leader: NodeId | undefined;
+  readonly membership: PlacedMembership | undefined;
+  readonly isFencedOut: boolean;
+}
+
+export interface Raft {
+  readonly self: NodeId;
+  readonly options: RaftOptions;
+  term: Term;
+  vote: NodeId | undefined;
+  lineage: Term;
+  readonly log: Log;
+  /** Whether the log still has all entries that were at its end when this life began. */
+  isLogAsFound: boolean;
+  /** Read from the log, oldest first. */
+  epochs: Epoch[];
+  /** Read from the log, oldest first; the last is in force. Empty: not taken into a group yet. */
+  memberships: PlacedMembership[];
+  commit: LogIndex;
+  role: Role;
+  /** Proposals from the time when this replica led, as long as their outcome is not known. */
+  leftOpen: LeftOpen[];
+  now: number;
+  random: number;
+  /** For how many ticks the disk has not answered a write. */
+  diskSilence: number;
+  /** The silence after which this replica stands, drawn anew for every wait. */
+  electionTicks: number;
+  electionTimerStart: number;
+  /** The leader whose process has ended, until there is another one. Replicas that may stand then do so in turn. */
+  goneLeader: NodeId | undefined;
+  /** When a leader was last heard; votes are withheld for `electionTicksMin` after it. */
+  leaderHeardAt: number;
+  /** The state that was asked for and has not come yet. It is asked for only once. */
+  stateAsked: StateAsked | undefined;
+  /** Begins at a random number after a restart, so that an old answer does not pass for the answer to a new question. */
+  nextReadRequest: number;
+  readonly outbox: Outbox;
+  /** The facts that the node around the core was told last, so that it is told only changes. */
+  told: Told;
+  /** Effects of the step under way. */
+  effects: RaftEffect[];
+}

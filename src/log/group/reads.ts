@@ -1,0 +1,208 @@
+/**
+ * Waits until entries are applied, and knows how old the applied state is.
+ *
+ *     read ─► the core finds the index to reach ─► wait until it is applied here ─► not stale
+ *
+ * Reads that arrive together become one question, which costs the core one step.
+ *
+ * A confirmed read says more than its own answer. The state that was applied when the read became ready includes everything that
+ * was acknowledged when it began. So the time of its beginning limits how old the data of all later reads here can be, by this
+ * node's clock alone. While a caller wants to know that, one read after the other keeps the limit small.
+ *
+ * An index counts only for the log that it was confirmed for. If a forced membership replaces that log by another one, the read
+ * is asked for again, and the age of the data is unknown.
+ */
+
+import { failure, type TercetError } from '../../errors.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { atTurnEnd } from '../../runtime/turn-end.ts';
+import type { ReadAnswer } from './desk.ts';
+import type { ReadBarrier } from './group.ts';
+
+/** The longest pause before a refused read asks again. A new leader ends the pause. */
+const retryMs = 100;
+/** How often the age of the data is confirmed, and for how long after the last question. */
+const confirmMs = 200;
+const wantedMs = 10_000;
+
+export interface ReadsOptions {
+  readonly clock: Clock;
+  readonly readMsMax: number;
+  readonly ask: () => Promise<ReadAnswer>;
+  readonly appliedIndex: () => number;
+  /** The term in which a membership was last forced. */
+  readonly lineage: () => number;
+  /** The error for a node on which no leader will ever confirm a read. */
+  readonly refusal: () => TercetError | undefined;
+  /** Tells the store that a caller now waits for entries that were applied patiently. */
+  readonly hurry: () => void;
+}
+
+interface Waiter {
+  readonly index: number;
+  readonly end: (isApplied: boolean) => void;
+}
+
+export class GroupReads {
+  readonly #options: ReadsOptions;
+  readonly #waiters = new Set<Waiter>();
+  readonly #pauses = new Set<() => void>();
+  #settling: { readonly index: number; readonly callback: () => void }[] = [];
+  #awaiting = 0;
+  #asking: Promise<ReadAnswer> | undefined;
+  #fresh: { readonly at: number; readonly lineage: number } | undefined;
+  #wantedUntil = 0;
+  #isConfirming = false;
+  #isClosed = false;
+
+  constructor(options: ReadsOptions) {
+    this.#options = options;
+  }
+
+  async barrier(): Promise<ReadBarrier> {
+    const { clock, lineage, readMsMax } = this.#options;
+    const deadline = clock.monotonic() + readMsMax;
+    while (!this.#isClosed) {
+      const refusal = this.#options.refusal();
+      if (refusal !== undefined) throw refusal;
+      const askedAt = clock.monotonic();
+      const askedIn = lineage();
+      const answer = await this.#askWithOthers(deadline);
+      if (answer.kind === 'ready') {
+        await this.appliedThrough(answer.index, Math.max(0, deadline - clock.monotonic()));
+        if (lineage() === askedIn) {
+          this.#confirm(askedAt, askedIn);
+          return { index: answer.index, by: answer.by };
+        }
+      }
+      if (clock.monotonic() >= deadline) break;
+      await this.#pause(retryMs);
+    }
+    throw failure('service_unavailable', 'No leader confirmed the read in time.');
+  }
+
+  #confirm(at: number, lineage: number): void {
+    const before = this.#fresh?.lineage === lineage ? this.#fresh.at : at;
+    this.#fresh = { at: Math.max(before, at), lineage };
+  }
+
+  /**
+   * Reads of one turn of the event loop become one question to the core, which is asked after all of them began. The question
+   * ends at the deadline of the first read; a later one may ask again.
+   */
+  #askWithOthers(deadline: number): Promise<ReadAnswer> {
+    this.#asking ??= new Promise((resolve, reject) => {
+      const { ask, clock } = this.#options;
+      atTurnEnd(() => {
+        this.#asking = undefined;
+        const timeoutMs = Math.max(0, deadline - clock.monotonic());
+        const cancel = clock.after(timeoutMs, () => resolve({ kind: 'refused' }));
+        ask().then(resolve, reject).finally(cancel);
+      });
+    });
+    return this.#asking;
+  }
+
+  async appliedThrough(index: number, timeoutMs: number): Promise<void> {
+    if (index <= this.#options.appliedIndex()) return;
+    const done = this.expedite();
+    const isApplied = await new Promise<boolean>((resolve) => {
+      const waiter: Waiter = { index, end };
+      const cancel = this.#options.clock.after(timeoutMs, () => end(false));
+      const waiters = this.#waiters;
+      function end(outcome: boolean): void {
+        cancel();
+        waiters.delete(waiter);
+        resolve(outcome);
+      }
+      if (this.#isClosed) end(false);
+      else waiters.add(waiter);
+    });
+    done();
+    if (!isApplied) throw failure('service_unavailable', 'This node has not caught up far enough in time.');
+  }
+
+  /**
+   * Calls back once the entry is applied, or once this node does not lead or is closed. The call does not make applying faster.
+   */
+  whenSettled(index: number, callback: () => void): void {
+    if (this.#isClosed || index <= this.#options.appliedIndex()) callback();
+    else this.#settling.push({ index, callback });
+  }
+
+  /** Ends the waiting for entries that are still open: the next leader settles them. */
+  leadershipLost(): void {
+    const open = this.#settling;
+    this.#settling = [];
+    for (const { callback } of open) callback();
+  }
+
+  /** Makes the group apply entries as soon as it can, until the returned function is called. */
+  expedite(): () => void {
+    this.#awaiting += 1;
+    this.#options.hurry();
+    let isOver = false;
+    return () => {
+      if (!isOver) this.#awaiting -= 1;
+      isOver = true;
+    };
+  }
+
+  get isAwaited(): boolean {
+    return this.#awaiting > 0;
+  }
+
+  stalenessMs(): number | undefined {
+    const now = this.#options.clock.monotonic();
+    this.#wantedUntil = now + wantedMs;
+    if (!this.#isConfirming) void this.#keepConfirming();
+    const fresh = this.#fresh;
+    return fresh === undefined || fresh.lineage !== this.#options.lineage() ? undefined : now - fresh.at;
+  }
+
+  /** Call this after more entries were applied. */
+  applied(): void {
+    const index = this.#options.appliedIndex();
+    for (const waiter of [...this.#waiters]) if (waiter.index <= index) waiter.end(true);
+    if (this.#settling.length === 0) return;
+    const settled = this.#settling.filter((each) => each.index <= index);
+    this.#settling = this.#settling.filter((each) => each.index > index);
+    for (const { callback } of settled) callback();
+  }
+
+  /** Makes refused reads ask again now. */
+  leaderChanged(): void {
+    for (const end of [...this.#pauses]) end();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const waiter of [...this.#waiters]) waiter.end(false);
+    this.leadershipLost();
+    this.leaderChanged();
+  }
+
+  async #keepConfirming(): Promise<void> {
+    this.#isConfirming = true;
+    while (!this.#isClosed && this.#options.clock.monotonic() < this.#wantedUntil) {
+      // If a read cannot be confirmed, the last limit stays: the shown age grows, as it should.
+      await this.barrier().catch(() => undefined);
+      await this.#pause(confirmMs);
+    }
+    this.#isConfirming = false;
+  }
+
+  /** The pause ends early when another node leads, or when the group is closed. */
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const end = () => {
+        cancel();
+        this.#pauses.delete(end);
+        resolve();
+      };
+      const cancel = this.#options.clock.after(delayMs, end);
+      this.#pauses.add(end);
+      if (this.#isClosed) end();
+    });
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Keeps entries that left this node's log without being committed, until a leader has them.
+ *
+ * The log has moved these entries aside on the disk, and a later start finds them there again. Whenever there is a leader, the
+ * entries of one epoch are offered together, one epoch at a time. The caller that opened the group brings them to the leader.
+ */
+
+import type { Log } from '../../runtime/log.ts';
+import type { GroupOptions } from './group.ts';
+import type { Entry, Term } from './raft/entry.ts';
+import { committedEntry } from './replica.ts';
+
+export interface RecoveredOptions {
+  readonly log: Log;
+  readonly offer: GroupOptions['onRecovered'];
+  readonly forget: (entries: readonly Entry[]) => Promise<void>;
+}
+
+export class GroupRecovered {
+  readonly #options: RecoveredOptions;
+  #entries: readonly Entry[] = [];
+  #isOffering = false;
+  #lastTrouble = '';
+
+  constructor(options: RecoveredOptions) {
+    this.#options = options;
+  }
+
+  /** Takes the entries that a new replica found on the disk. */
+  found(entries: readonly Entry[]): void {
+    this.#entries = entries;
+  }
+
+  add(entries: readonly Entry[]): void {
+    this.#entries = [...this.#entries, ...entries.filter(({ body }) => body.kind === 'data')];
+  }
+
+  /** Offers the entries of one epoch. Call it now and then while a leader is known. */
+  async offer(): Promise<void> {
+    const term = this.#entries[0]?.term;
+    if (term === undefined || this.#isOffering) return;
+    this.#isOffering = true;
+    try {
+      await this.#offerEpoch(term);
+    } catch (cause) {
+      // A failure that repeats itself is logged once.
+      const trouble = `${term} ${String(cause)}`;
+      if (trouble !== this.#lastTrouble)
+        this.#options.log.warn({ err: cause, term }, 'recovered writes wait for a leader that takes them');
+      this.#lastTrouble = trouble;
+    } finally {
+      this.#isOffering = false;
+    }
+  }
+
+  async #offerEpoch(term: Term): Promise<void> {
+    const offered = this.#entries.filter((entry) => entry.term === term);
+    await this.#options.offer(offered.flatMap(committedEntry), term);
+    await this.#options.forget(offered);
+    this.#entries = this.#entries.filter((entry) => !offered.includes(entry));
+  }
+}

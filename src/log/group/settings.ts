@@ -1,0 +1,54 @@
+/** The time limits of a group, and how much of its log it keeps. */
+
+import { leaderWaitMs } from '../../config.ts';
+import { diskSilentMsMax } from '../../store/disk-watch.ts';
+import { type RaftOptions, raftDefaults } from './raft/state.ts';
+
+/** Milliseconds in a tick of the core. The time for acknowledgements is counted in ticks. */
+export const groupTickMs = 50;
+
+export interface GroupSettings {
+  readonly tickMs: number;
+  readonly raft: RaftOptions;
+  /** How long a linearizable read waits for a leader to confirm it. */
+  readonly readMsMax: number;
+  /** How long closing waits for another node to take leadership over. */
+  readonly handOverMsMax: number;
+  /** How long a new member has to say who it is. */
+  readonly acquaintanceMsMax: number;
+  /** The pause between two attempts to found a group, to join one, or to come back after a failed disk. */
+  readonly retryMs: number;
+  /** A node without a leader asks this often whether it is still a member. It waits as long before the first question. */
+  readonly askRemovalMs: number;
+  /**
+   * The number of entries that stay in the log although all members have them. No member needs them: they only save the store a
+   * write for each entry. If they are few, LevelDB drops entries in its first merge instead of carrying them from level to level.
+   */
+  readonly logEntriesKept: number;
+  /** The most entries that are kept for members that are away. A member that lacks more fetches a state. */
+  readonly logEntriesMax: number;
+  /** The limits `logEntriesKept` and `logEntriesMax` in bytes, because the log is in memory. */
+  readonly logBytesKept: number;
+  readonly logBytesMax: number;
+}
+
+export const groupDefaults: GroupSettings = {
+  tickMs: groupTickMs,
+  raft: {
+    ...raftDefaults,
+    // One to one and a half seconds. The others need not wait that long for a process that has ended. A busy process, for example
+    // one with a large request, is no reason for an election.
+    electionTicksMin: 20,
+    electionTicksMax: 30,
+    diskSilenceTicksMax: diskSilentMsMax / groupTickMs,
+  },
+  readMsMax: leaderWaitMs,
+  handOverMsMax: 5_000,
+  acquaintanceMsMax: 5_000,
+  retryMs: 200,
+  askRemovalMs: 2_000,
+  logEntriesKept: 2_000,
+  logEntriesMax: 200_000,
+  logBytesKept: 2_000_000,
+  logBytesMax: 256_000_000,
+};

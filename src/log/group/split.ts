@@ -1,0 +1,94 @@
+/**
+ * Finds out whether `--peers` names a node that will never replicate with this one.
+ *
+ * A node that runs alone founds a group of its own, and keeps it. If two such nodes are told of each other later, each leads a
+ * group with one voter and takes writes. Each of them seems healthy to itself.
+ *
+ *     n1  founders { n1#aa }    --peers n1,n2,n3    asks n2 for its membership: founders { n2#bb }    another group
+ *     n3  an empty disk         --peers n1,n2,n3    n1 and n2 name different founders                 joins neither
+ *
+ * Only an operator can decide whose data is kept. So the log and the status report the split, and the nodes change nothing.
+ *
+ * The questions go over plain HTTP, because such nodes often have no stream between them: each took its cluster's uuid from its
+ * own disk.
+ */
+
+import type { Log } from '../../runtime/log.ts';
+import type { Hello } from './calls.ts';
+import type { GroupRecord } from './founding.ts';
+import { nameOf } from './node-id.ts';
+import type { CommittedMembership } from './removal.ts';
+
+export interface Split {
+  /** The names of peers that belong to another group than this node. For a node without a group: of all peers that have one. */
+  readonly nodes: readonly string[];
+  /** Says what is wrong, and what an operator can do. */
+  readonly advice: string;
+}
+
+export interface SplitContext {
+  readonly self: string;
+  readonly now: () => number;
+  /** The pause between two rounds of questions. */
+  readonly pauseMs: number;
+  /** Undefined: the node does not answer, or is no member of a group. */
+  readonly ask: (peer: string) => Promise<CommittedMembership | undefined>;
+  readonly log: Log;
+}
+
+export class SplitWatch {
+  readonly #context: SplitContext;
+  #split: Split | undefined;
+  #askAt = 0;
+  #told = '';
+
+  constructor(context: SplitContext) {
+    this.#context = context;
+  }
+
+  get split(): Split | undefined {
+    return this.#split;
+  }
+
+  /** For a node with a group. `strangers` are peers that are no members of it. */
+  async evaluate({ founders }: GroupRecord, strangers: readonly string[]): Promise<void> {
+    const { ask, now, pauseMs, self } = this.#context;
+    if (strangers.length === 0) {
+      this.#split = undefined;
+      return;
+    }
+    if (now() < this.#askAt) return;
+    const memberships = await Promise.all(strangers.map(ask));
+    this.#askAt = now() + pauseMs;
+    const isElsewhere = (_: string, at: number) =>
+      (memberships[at]?.founders ?? founders).join() !== founders.join();
+    const elsewhere = strangers.filter(isElsewhere);
+    this.#tell(elsewhere.length === 0 ? undefined : { nodes: elsewhere, advice: adviceOn(self, elsewhere) });
+  }
+
+  /** For a node without a group, after its peers have answered. */
+  greeted(hellos: readonly Hello[]): void {
+    const grouped = hellos.filter(({ founders }) => founders !== undefined);
+    const [first] = grouped;
+    const others = grouped.filter(({ founders }) => founders?.join() !== first?.founders?.join());
+    if (first === undefined || others.length === 0) return this.#tell(undefined);
+    const advice = adviceOn(
+      nameOf(first.id),
+      others.map(({ id }) => nameOf(id)),
+    );
+    this.#tell({ nodes: grouped.map(({ id }) => nameOf(id)), advice });
+  }
+
+  /** Logs a split once. A peer that is away for a moment and comes back unchanged is not logged again. */
+  #tell(split: Split | undefined): void {
+    this.#split = split;
+    if (split === undefined || split.advice === this.#told) return;
+    this.#told = split.advice;
+    this.#context.log.warn({ nodes: split.nodes }, split.advice);
+  }
+}
+
+function adviceOn(one: string, others: readonly string[]): string {
+  const who = `${others.join(' and ')} ${others.length === 1 ? 'belongs' : 'belong'} to another group than ${one}`;
+  return `${who} (one of them ran alone before), so they do not replicate with each other: keep the data of one, and start the other with an empty data directory.`;
+}

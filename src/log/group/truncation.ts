@@ -1,0 +1,110 @@
+/**
+ * Decides when the beginning of the log may go: once every member has it. A few entries are kept, so that the log is not
+ * truncated for each new one.
+ *
+ *     members have    n1 900   n2 880   n3 (away) 120   → through 120, less what is kept
+ *
+ * Only the leader knows how far each member is, so it tells the others. The log is kept for a member that is away, up to a limit.
+ * A member that comes back later than that, or with a new disk, fetches a state (log/state-transfer/target.ts). The log is in
+ * memory and entries are of any size. So each limit is given in entries and in bytes, and the smaller one counts.
+ */
+
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { GarbageError } from '../../peers/peer-frames.ts';
+import type { Entry } from './raft/entry.ts';
+import type { Log } from './raft/log.ts';
+import type { Raft } from './raft/state.ts';
+
+const indexBytes = 6;
+
+export interface LogLimits {
+  readonly logEntriesKept: number;
+  readonly logEntriesMax: number;
+  readonly logBytesKept: number;
+  readonly logBytesMax: number;
+}
+
+/** Undefined: it is not worth a write yet, or this node does not lead. */
+export function truncatableThrough(
+  raft: Raft,
+  appliedIndex: number,
+  { logBytesKept, logBytesMax, logEntriesKept, logEntriesMax }: LogLimits,
+  meter: LogMeter,
+): number | undefined {
+  if (raft.role.kind !== 'leader') return undefined;
+  meter.measure(raft.role, raft.log);
+  const matches = [...raft.role.progress.values()].map(({ match }) => match);
+  const everywhere = Math.min(appliedIndex, ...matches);
+  const start = raft.log.start.index;
+  const through = Math.max(
+    beforeTail(meter, start, everywhere, { entries: logEntriesKept, bytes: logBytesKept }),
+    beforeTail(meter, start, appliedIndex, { entries: logEntriesMax, bytes: logBytesMax }),
+  );
+  if (through <= start) return undefined;
+  const isWorthIt = through - start >= logEntriesKept || meter.bytesBetween(start, through) >= logBytesKept;
+  return isWorthIt ? through : undefined;
+}
+
+/**
+ * Adds up the size of a leader's entries while the log grows. The log may be long and is looked at several times a second, so the
+ * beginning of its tail is found by bisection.
+ */
+export class LogMeter {
+  /** Each leadership has an object of its own. During one, the log only grows at its end and shrinks at its start. */
+  #leadership: object | undefined;
+  #first = 0;
+  /** Bytes of the entries after `#first` through each index. */
+  #sums: number[] = [0];
+
+  measure(leadership: object, { entries, start }: Log): void {
+    const passed = start.index - this.#first;
+    if (leadership !== this.#leadership || passed >= this.#sums.length) {
+      this.#leadership = leadership;
+      this.#first = start.index;
+      this.#sums = [0];
+    } else if (passed > this.#sums.length / 2) {
+      this.#sums = this.#sums.slice(passed);
+      this.#first = start.index;
+    }
+    const measured = this.#first + this.#sums.length - 1 - start.index;
+    for (let at = measured; at < entries.length; at += 1) {
+      this.#sums.push((this.#sums.at(-1) ?? 0) + entryBytes(entries[at]));
+    }
+  }
+
+  /** The size of the entries after one index through another. Both are in the log, or are its start. */
+  bytesBetween(after: number, through: number): number {
+    return (this.#sums[through - this.#first] ?? 0) - (this.#sums[after - this.#first] ?? 0);
+  }
+}
+
+/** The first index after which the entries through `index` stay within both limits. */
+function beforeTail(
+  meter: LogMeter,
+  start: number,
+  index: number,
+  tail: { readonly entries: number; readonly bytes: number },
+): number {
+  let low = Math.max(Math.min(start, index), index - tail.entries);
+  let high = index;
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (meter.bytesBetween(middle, index) <= tail.bytes) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+function entryBytes(entry: Entry | undefined): number {
+  return entry?.body.kind === 'data' ? entry.body.data.length : 0;
+}
+
+export function encodeThrough(index: number): Uint8Array {
+  return new ByteWriter(indexBytes).u48(index).written();
+}
+
+/** @throws GarbageError */
+export function decodeThrough(bytes: Uint8Array): number {
+  if (bytes.length !== indexBytes) throw new GarbageError('not an index');
+  return new ByteReader(bytes).u48();
+}
