@@ -128,8 +128,12 @@ describe('docs/reference.md', () => {
   });
 
   it('names every header that answers have', () => {
-    const folder = join(root, 'src', 'http', 'exchange');
-    const sources = readdirSync(folder).map((file) => readFileSync(join(folder, file), 'utf8'));
+    const folders = ['exchange', 'request', 'documents', 'feeds'].map((name) =>
+      join(root, 'src', 'http', name),
+    );
+    const sources = folders.flatMap((folder) =>
+      readdirSync(folder).map((file) => readFileSync(join(folder, file), 'utf8')),
+    );
     const headers = sources.flatMap((text) => text.match(/(?<=')Tercet-[A-Za-z-]+(?=')/g) ?? []);
     expect(headers).toContain('Tercet-Quorum');
     expect(headers.filter((header) => !rows.has(header))).toEqual([]);

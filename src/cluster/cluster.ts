@@ -1,7 +1,7 @@
 /**
  * The cluster as a node sees it: who leads, who is a member, which databases there are, and how these are replicated.
  *
- * The group (src/group) keeps the log, and the catalog (catalog/catalog.ts) applies it. This file offers both to HTTP and to the
+ * The group (src/log/group) keeps the log, and the catalog (catalog/catalog.ts) applies it. This file offers both to HTTP and to the
  * strategies.
  */
 

@@ -11,12 +11,7 @@ import { createServer, type IncomingMessage, type Server, ServerResponse } from 
 import type { AddressInfo, Socket } from 'node:net';
 import { failure, type TercetError } from '../errors.ts';
 import type { AcceptPeer, Services } from '../services/services.ts';
-import { answerParserError, endWith, isLate, onceArrivedIsRead } from './client-errors.ts';
-import { AnswerMemory } from './exchange/answer-memory.ts';
 import { createBodyWatch } from './exchange/body.ts';
-import { BodyMemory } from './exchange/body-memory.ts';
-import { refuseForeignPage } from './exchange/browser-guard.ts';
-import { Compressors } from './exchange/compressors.ts';
 import { Connections } from './exchange/connections.ts';
 import { countRequest, createCounters } from './exchange/counters.ts';
 import { DatabaseUpdates } from './exchange/database-updates.ts';
@@ -24,10 +19,15 @@ import { Exchange, type ExchangeWays, type Shared } from './exchange/exchange.ts
 import { createForwarder } from './exchange/forwarder.ts';
 import { OpenRequests } from './exchange/open-requests.ts';
 import { answerError } from './exchange/respond.ts';
-import { dispatch } from './exchange/router.ts';
+import { AnswerMemory } from './memory/answer-memory.ts';
+import { BodyMemory } from './memory/body-memory.ts';
+import { Compressors } from './memory/compressors.ts';
+import { refuseForeignPage } from './request/browser-guard.ts';
+import { dispatch } from './request/router.ts';
 import { routes } from './routes.ts';
-import { TlsServer } from './tls-server.ts';
-import { attachUpgrades, connectionEvent } from './upgrades.ts';
+import { answerParserError, endWith, isLate, onceArrivedIsRead } from './server/client-errors.ts';
+import { TlsServer } from './server/tls-server.ts';
+import { attachUpgrades, connectionEvent } from './server/upgrades.ts';
 
 const keepAliveMs = 75_000;
 /** Share of the memory for answers that pieces may fill. The rest is for freed pieces that V8 has not collected yet. */

@@ -45,17 +45,17 @@ import {
 } from './endpoints/settings.ts';
 import { describeViews, queryView } from './endpoints/views.ts';
 import type { Exchange } from './exchange/exchange.ts';
-import type { DatabaseLevel, ServerLevel } from './exchange/gate.ts';
+import { explain } from './mango/explain.ts';
+import { find } from './mango/find.ts';
+import { deleteIndex, listIndexes, postIndex } from './mango/index-endpoints.ts';
+import type { DatabaseLevel, ServerLevel } from './request/gate.ts';
 import type {
   DatabaseEndpoint,
   DocumentEndpoint,
   Methods,
   Routes,
   ServerEndpoint,
-} from './exchange/router.ts';
-import { explain } from './mango/explain.ts';
-import { find } from './mango/find.ts';
-import { deleteIndex, listIndexes, postIndex } from './mango/index-endpoints.ts';
+} from './request/router.ts';
 
 function server(
   level: ServerLevel,

@@ -31,7 +31,7 @@ export const purity: Rule = {
   broken: [
     example('src/document/resolve.ts', 'export async function resolve() {}'),
     example('src/replication/quorum.ts', 'export const answers: Promise<void>[] = [];'),
-    example('src/group/raft/raft.ts', 'export const now = () => Date.now();'),
+    example('src/log/group/raft/raft.ts', 'export const now = () => Date.now();'),
     example('src/multi-leader/core/replicator.ts', 'export const pick = () => Math.random();'),
     example('src/leaderless/core/hints.ts', 'setTimeout(() => 1, 10);'),
     example('src/document/resolve.ts', 'for await (const x of y) z(x);'),
@@ -59,7 +59,7 @@ const strategyNames: ReadonlySet<unknown> = new Set(['single-leader', 'multi-lea
 const homesOfStrategyNames = [
   'src/strategies.ts',
   'src/http/input/replication-parameters.ts',
-  'src/cluster/catalog/replication-choice.ts',
+  'src/log/catalog/replication-choice.ts',
 ];
 
 function comparedWith({ node }: SyntaxNode): readonly Node[] {

@@ -2,7 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../../database/model.ts';
-import { type DocumentView, stubsOnly, writeDocument } from '../exchange/document-answer.ts';
+import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requestedQueries, requestedQuery } from '../exchange/requested-queries.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';

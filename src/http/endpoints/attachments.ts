@@ -7,22 +7,22 @@ import { checkAttachmentName, checkContentType, isContentType } from '../../docu
 import { type AttachmentStub, checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/revision.ts';
 import { failure } from '../../errors.ts';
-import { streamBody } from '../exchange/body.ts';
-import { contentOf, requireReader } from '../exchange/document-answer.ts';
+import { contentOf, requireReader } from '../documents/document-answer.ts';
 import {
   admit,
   baseRevision,
   documentEdit,
   revisionParameter,
   writtenRevision,
-} from '../exchange/document-input.ts';
+} from '../documents/document-input.ts';
+import { streamBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { requireDocumentWrite } from '../exchange/gate.ts';
-import { idempotencyKeyOf } from '../exchange/idempotency.ts';
 import { sendError, sendJson, sendNotModified, writeHead } from '../exchange/respond.ts';
-import type { DocumentTarget } from '../exchange/router.ts';
 import { StreamedAnswer } from '../exchange/streamed-answer.ts';
 import { parseRange } from '../input/ranges.ts';
+import { requireDocumentWrite } from '../request/gate.ts';
+import { idempotencyKeyOf } from '../request/idempotency.ts';
+import type { DocumentTarget } from '../request/router.ts';
 
 const contentTypeDefault = 'application/octet-stream';
 const emptyBody = Buffer.from('{}');

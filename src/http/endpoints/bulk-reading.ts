@@ -6,28 +6,28 @@ import type { OpenRevision } from '../../database/model.ts';
 import { parseRevision } from '../../document/revision.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
-import { acceptsType } from '../exchange/accepted-types.ts';
-import { readJsonObject } from '../exchange/body.ts';
 import {
   type DocumentView,
   lookupRefusal,
   readerRefusal,
   writeDocument,
-} from '../exchange/document-answer.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+} from '../documents/document-answer.ts';
 import {
   multipartType,
   newBoundary,
   PartsWriter,
   writeErrorPart,
   writeRevisionPart,
-} from '../exchange/multipart-writer.ts';
+} from '../documents/multipart-writer.ts';
+import { acceptsType } from '../exchange/accepted-types.ts';
+import { readJsonObject } from '../exchange/body.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow } from '../exchange/respond.ts';
-import { fetchMissing } from '../exchange/roaming.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
 import { afterRow } from '../input/turns.ts';
+import { fetchMissing } from '../request/roaming.ts';
 import { documentView } from './document-reading.ts';
 
 interface Wanted {

@@ -6,10 +6,8 @@ import type { AttachmentEdit, DocumentEdit, EditOutcome } from '../../database/m
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { withDocuments } from '../exchange/arriving-documents.ts';
-import { ascendingId } from '../exchange/ascending-ids.ts';
-import { requireJsonType } from '../exchange/body.ts';
-import { requireDesign } from '../exchange/design-document.ts';
+import { ascendingId } from '../documents/ascending-ids.ts';
+import { requireDesign } from '../documents/design-document.ts';
 import {
   admit,
   documentEdit,
@@ -23,13 +21,15 @@ import {
   revisionMissing,
   storeAttachments,
   storedTogetherBytes,
-} from '../exchange/document-input.ts';
+} from '../documents/document-input.ts';
+import { longBody } from '../documents/long-documents.ts';
+import { withDocuments } from '../exchange/arriving-documents.ts';
+import { requireJsonType } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { idempotencyKeyOf } from '../exchange/idempotency.ts';
-import { longBody } from '../exchange/long-documents.ts';
 import { errorRow, sendJson } from '../exchange/respond.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { afterRow } from '../input/turns.ts';
+import { idempotencyKeyOf } from '../request/idempotency.ts';
 import { applyLocal, type LocalWrite, parseLocal } from './local-documents.ts';
 
 /**

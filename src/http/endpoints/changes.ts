@@ -6,11 +6,16 @@ import { withFields } from '../../document/field-paths.ts';
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
+import {
+  type DocumentView,
+  renderForReader,
+  stubsOnly,
+  writeDocument,
+} from '../documents/document-answer.ts';
 import { hasBody, readJsonObject } from '../exchange/body.ts';
-import { changesFilter, shownFields } from '../exchange/changes-filter.ts';
-import { type DocumentView, renderForReader, stubsOnly, writeDocument } from '../exchange/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { type Feed, startFeed } from '../exchange/feed.ts';
+import { changesFilter, shownFields } from '../feeds/changes-filter.ts';
+import { type Feed, startFeed } from '../feeds/feed.ts';
 import { asObject } from '../input/json-guard.ts';
 import { count, flag, type Query, queryOfBody, queryWith } from '../input/query.ts';
 

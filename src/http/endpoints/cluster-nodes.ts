@@ -2,12 +2,12 @@
 
 import { failure, TercetError } from '../../errors.ts';
 import type { AdmittedNode, ClusterMember, ClusterServices, NewNode } from '../../services/services.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
+import { goToLeader } from '../request/at-leader.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;

@@ -3,13 +3,13 @@
 import type { AckSettings } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { ClusterServices, ClusterStatus, JsonObject } from '../../services/services.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
+import { goToLeader } from '../request/at-leader.ts';
 import { changeNodes, removeNode, rounded, showNodes, shownMember, urlOf } from './cluster-nodes.ts';
 
 const requestBytesMax = 4_096;

@@ -20,9 +20,9 @@ import { failure } from '../../errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';
-import { documentHooks } from '../exchange/gate.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { count } from '../input/query.ts';
+import { documentHooks } from '../request/gate.ts';
 
 export async function collaborate(exchange: Exchange, database: Database): Promise<void> {
   const { segments, takeOver } = exchange;

@@ -6,12 +6,12 @@
 
 import { OptionsError } from '../../config.ts';
 import { failure, type TercetError } from '../../errors.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
 import { readJson } from '../exchange/body.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { corsValues, isSwitch } from '../exchange/written-cors.ts';
+import { goToLeader } from '../request/at-leader.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 

@@ -22,8 +22,7 @@ import { compareRevisions, generationOf, type Revision } from '../../document/re
 import { authorOf, type Stamp } from '../../document/stamp.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { documentsDepthMax, readJsonObject } from '../exchange/body.ts';
-import { requireDesign } from '../exchange/design-document.ts';
+import { requireDesign } from '../documents/design-document.ts';
 import {
   admit,
   documentEdit,
@@ -34,13 +33,14 @@ import {
   revisionParameter,
   storeAttachments,
   writtenRevision,
-} from '../exchange/document-input.ts';
+} from '../documents/document-input.ts';
+import { documentsDepthMax, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { requireDatabaseLevel } from '../exchange/gate.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { fetchMissing } from '../exchange/roaming.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { count } from '../input/query.ts';
+import { requireDatabaseLevel } from '../request/gate.ts';
+import { fetchMissing } from '../request/roaming.ts';
 
 const rowsDefault = 100;
 const rowsMax = 1_000;

@@ -7,9 +7,7 @@ import type { ConflictResolver } from '../../database/settings.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { JsonObject, OwnerReplacement } from '../../services/services.ts';
 import { isPulled } from '../../strategies.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
-import { instanceStartTime } from '../exchange/database-instance.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
@@ -23,6 +21,8 @@ import {
   replicationChoice,
   shownChoice,
 } from '../input/replication-parameters.ts';
+import { goToLeader } from '../request/at-leader.ts';
+import { instanceStartTime } from '../request/database-instance.ts';
 import { shownReplica } from './anti-entropy.ts';
 
 /** A body with replication settings is small. */

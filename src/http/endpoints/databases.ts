@@ -4,13 +4,13 @@ import { failure } from '../../errors.ts';
 import { isLogged } from '../../strategies.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { startFeed } from '../exchange/feed.ts';
 import { sendJson } from '../exchange/respond.ts';
-import { settleRead } from '../exchange/single-leader.ts';
 import { startStream } from '../exchange/streamed-answer.ts';
+import { startFeed } from '../feeds/feed.ts';
 import { idRange } from '../input/id-range.ts';
 import { member } from '../input/json-guard.ts';
 import { count, type Query } from '../input/query.ts';
+import { settleRead } from '../request/single-leader.ts';
 import { databaseInfo } from './database.ts';
 
 const databasesInfoKeysMax = 1_000;

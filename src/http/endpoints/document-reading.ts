@@ -4,7 +4,6 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/joined-reads.ts';
 import type { DocumentRevision, OpenRevision, ReadOptions } from '../../database/model.ts';
 import { failure } from '../../errors.ts';
-import { acceptsType } from '../exchange/accepted-types.ts';
 import {
   contentsFor,
   type DocumentView,
@@ -12,21 +11,22 @@ import {
   withoutHiddenPath,
   writeDocument,
   writeStubbed,
-} from '../exchange/document-answer.ts';
-import { revisionParameter } from '../exchange/document-input.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+} from '../documents/document-answer.ts';
+import { revisionParameter } from '../documents/document-input.ts';
 import {
   multipartType,
   newBoundary,
   PartsWriter,
   writeRelated,
   writeRevisionPart,
-} from '../exchange/multipart-writer.ts';
+} from '../documents/multipart-writer.ts';
+import { acceptsType } from '../exchange/accepted-types.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson, sendNotModified } from '../exchange/respond.ts';
-import { fetchMissing } from '../exchange/roaming.ts';
-import type { DocumentTarget } from '../exchange/router.ts';
 import { StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { flag, json, type Query } from '../input/query.ts';
+import { fetchMissing } from '../request/roaming.ts';
+import type { DocumentTarget } from '../request/router.ts';
 import { explainConflict } from './conflicts.ts';
 import { readLocalDocument } from './local-documents.ts';
 

@@ -9,11 +9,9 @@ import type { Revision } from '../../document/revision.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { withDocuments } from '../exchange/arriving-documents.ts';
-import { ascendingId } from '../exchange/ascending-ids.ts';
-import { requireJsonType } from '../exchange/body.ts';
-import { requireDesign } from '../exchange/design-document.ts';
-import { renderForReader, requireReader } from '../exchange/document-answer.ts';
+import { ascendingId } from '../documents/ascending-ids.ts';
+import { requireDesign } from '../documents/design-document.ts';
+import { renderForReader, requireReader } from '../documents/document-answer.ts';
 import {
   admit,
   baseRevision,
@@ -31,14 +29,16 @@ import {
   revisionParameter,
   storeAttachments,
   writtenRevision,
-} from '../exchange/document-input.ts';
+} from '../documents/document-input.ts';
+import { longBody } from '../documents/long-documents.ts';
+import { withDocuments } from '../exchange/arriving-documents.ts';
+import { requireJsonType } from '../exchange/body.ts';
 import { type Exchange, headerText } from '../exchange/exchange.ts';
-import { idempotencyKeyOf } from '../exchange/idempotency.ts';
-import { longBody } from '../exchange/long-documents.ts';
 import { sendJson } from '../exchange/respond.ts';
-import type { DocumentTarget } from '../exchange/router.ts';
 import { asObject } from '../input/json-guard.ts';
 import { decodeForm, parseQuery } from '../input/query.ts';
+import { idempotencyKeyOf } from '../request/idempotency.ts';
+import type { DocumentTarget } from '../request/router.ts';
 import { applyLocal, deleteLocalDocument, parseLocal, putLocalDocument } from './local-documents.ts';
 import { readRelated } from './related-body.ts';
 

@@ -9,15 +9,15 @@ import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
+import { parseIncoming } from '../documents/document-input.ts';
 import { readJson } from '../exchange/body.ts';
-import { parseIncoming } from '../exchange/document-input.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { requireLocalDocuments } from '../exchange/gate.ts';
 import { sendBytes, sendJson, sendNotModified } from '../exchange/respond.ts';
-import type { DocumentTarget } from '../exchange/router.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
+import { requireLocalDocuments } from '../request/gate.ts';
+import type { DocumentTarget } from '../request/router.ts';
 
 const noBody = new Uint8Array(0);
 const localRevisionPattern = /^0-\d{1,15}$/;

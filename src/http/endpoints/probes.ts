@@ -2,10 +2,10 @@
 
 import type { ClusterStatus } from '../../services/services.ts';
 import { isLogged } from '../../strategies.ts';
-import { peersRefusal } from '../exchange/at-leader.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
+import { peersRefusal } from '../request/at-leader.ts';
 
 /** Succeeds as long as the process answers. A node that cannot work is no reason for a restart. */
 export function live(exchange: Exchange): void {

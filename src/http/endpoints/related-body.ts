@@ -13,13 +13,13 @@ import { failure } from '../../errors.ts';
 import { inflated, MeasuredContent } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { documentsDepthMax, streamBody } from '../exchange/body.ts';
 import {
   type FollowingContents,
   type IncomingDocument,
   isReplication,
   storedTogetherBytes,
-} from '../exchange/document-input.ts';
+} from '../documents/document-input.ts';
+import { documentsDepthMax, streamBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, parseJson } from '../input/json-guard.ts';
 import { boundaryOf, type Part, readMultipart } from '../input/multipart-reader.ts';

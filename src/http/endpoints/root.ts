@@ -1,13 +1,13 @@
 /** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../errors.ts';
-import { ascendingId } from '../exchange/ascending-ids.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
+import { ascendingId } from '../documents/ascending-ids.ts';
 import { holdBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { member } from '../input/json-guard.ts';
 import { count } from '../input/query.ts';
+import { goToLeader } from '../request/at-leader.ts';
 
 /**
  * Clients choose features by this version, so it names the CouchDB whose API this is. Tercet's own version is under `vendor`.

@@ -4,12 +4,12 @@ import { shownRoles } from '../../database/validation.ts';
 import { failure } from '../../errors.ts';
 import type { Principal } from '../../services/services.ts';
 import { readBody } from '../exchange/body.ts';
-import { tellOfLostCookie } from '../exchange/browser-guard.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { cookieFor } from '../exchange/gate.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { parseQuery } from '../input/query.ts';
+import { tellOfLostCookie } from '../request/browser-guard.ts';
+import { cookieFor } from '../request/gate.ts';
 
 const signInBytesMax = 8_192;
 const signInDepthMax = 4;

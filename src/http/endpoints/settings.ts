@@ -6,14 +6,14 @@ import type { SecurityObject } from '../../database/model.ts';
 import { writeJsonText } from '../../document/json-text.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { goToLeader } from '../exchange/at-leader.ts';
+import { revisionParameter } from '../documents/document-input.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
-import { instanceStartTime } from '../exchange/database-instance.ts';
-import { revisionParameter } from '../exchange/document-input.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
 import { startStream } from '../exchange/streamed-answer.ts';
 import { asObject, member } from '../input/json-guard.ts';
+import { goToLeader } from '../request/at-leader.ts';
+import { instanceStartTime } from '../request/database-instance.ts';
 import { definitionsInUse } from './views.ts';
 
 export function showSecurity(exchange: Exchange, database: Database): void {

@@ -13,7 +13,7 @@ import { parseRevision } from '../../document/revision.ts';
 import { failure } from '../../errors.ts';
 import type { IndexDefinition, Indexes, OpenIndex } from '../../services/indexes.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { type DocumentView, stubsOnly, writeDocument } from '../exchange/document-answer.ts';
+import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requestedQueries, requestedQuery } from '../exchange/requested-queries.ts';
 import { sendJson } from '../exchange/respond.ts';

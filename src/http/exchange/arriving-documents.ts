@@ -17,8 +17,8 @@ import { SideBySide } from '../../runtime/side-by-side.ts';
 import { Base64Reader } from '../input/base64-reader.ts';
 import { type BodyShape, ContentScanner, type ScannedPart } from '../input/content-scanner.ts';
 import { parseLongJson } from '../input/json-guard.ts';
+import type { BodyShare } from '../memory/body-memory.ts';
 import { documentsDepthMax, envelopeDepth, hasBody, readJson, streamBody, tooLarge } from './body.ts';
-import type { BodyShare } from './body-memory.ts';
 import type { Exchange } from './exchange.ts';
 
 /** Smaller contents stay in the text, as do all contents of a body that is no larger than this. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { documentTarget } from '../exchange/router.ts';
+import { documentTarget } from '../request/router.ts';
 import { formatPath, parseTarget } from './path.ts';
 
 test.each([

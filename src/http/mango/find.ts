@@ -4,7 +4,7 @@ import type { Database } from '../../database/database.ts';
 import { parseFieldPath, withFields } from '../../document/field-paths.ts';
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
 import type { Plan } from '../../query/mango/planner.ts';
-import { renderForReader } from '../exchange/document-answer.ts';
+import { renderForReader } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Headers } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';

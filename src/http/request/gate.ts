@@ -11,8 +11,8 @@ import { peerProofHeader } from '../../access/peer-proof.ts';
 import { metricsRole } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { countingCookies, isBehindTls, requireLoopbackHost } from './browser-guard.ts';
-import type { Exchange } from './exchange.ts';
 
 export type ServerLevel =
   /** Credentials are not even read: signing in, signing out. */

@@ -8,8 +8,8 @@ import { bodyNames } from '../../document/document.ts';
 import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
 import { TercetError } from '../../errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { afterRow, nextTurn } from '../input/turns.ts';
-import type { Exchange } from './exchange.ts';
 
 /** Shorter requests have no long documents. */
 const requestBytesMin = 262_144;

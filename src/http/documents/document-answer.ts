@@ -17,10 +17,10 @@ import {
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
 import { generationOf, type Revision } from '../../document/revision.ts';
 import { TercetError } from '../../errors.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import type { StreamedAnswer } from '../exchange/streamed-answer.ts';
 import { asObject } from '../input/json-guard.ts';
-import type { Exchange } from './exchange.ts';
-import { documentHooks } from './gate.ts';
-import type { StreamedAnswer } from './streamed-answer.ts';
+import { documentHooks } from '../request/gate.ts';
 
 /** Which attachments carry their content. */
 export interface DocumentView {

@@ -6,8 +6,8 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Server as HttpsServer } from 'node:https';
 import type { Duplex } from 'node:stream';
-import { asksForPeerStream } from '../peers/peer-handshake.ts';
-import type { AcceptPeer } from '../services/services.ts';
+import { asksForPeerStream } from '../../peers/peer-handshake.ts';
+import type { AcceptPeer } from '../../services/services.ts';
 
 export interface Upgrades {
   /** Absent on a node without peers. */

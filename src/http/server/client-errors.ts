@@ -5,9 +5,9 @@
 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { failure, type TercetError } from '../errors.ts';
-import type { BodyWatch } from './exchange/exchange.ts';
-import type { OpenRequest } from './exchange/open-requests.ts';
+import { failure, type TercetError } from '../../errors.ts';
+import type { BodyWatch } from '../exchange/exchange.ts';
+import type { OpenRequest } from '../exchange/open-requests.ts';
 
 const lingerMs = 1_000;
 /** How long answers on their way may take on a connection whose further bytes cannot be read. */

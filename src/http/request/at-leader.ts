@@ -6,10 +6,10 @@ import { performance } from 'node:perf_hooks';
 import { leaderWaitMs } from '../../config.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { LeaderServices } from '../../services/services.ts';
-import { hasBody, holdBody } from './body.ts';
-import { heldBytesMax } from './connections.ts';
-import { ClientGone, type Exchange, forwardedHeader, noTerms, type Settled } from './exchange.ts';
-import { feedPatienceMs } from './feed.ts';
+import { hasBody, holdBody } from '../exchange/body.ts';
+import { heldBytesMax } from '../exchange/connections.ts';
+import { ClientGone, type Exchange, forwardedHeader, noTerms, type Settled } from '../exchange/exchange.ts';
+import { feedPatienceMs } from '../feeds/feed.ts';
 
 /** Time between two attempts if no change of leader is reported. */
 const retryMs = 100;

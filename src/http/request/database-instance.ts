@@ -6,7 +6,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { digest128 } from '../../runtime/digest.ts';
-import type { Exchange } from './exchange.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 
 /** As many hexadecimal digits as a JavaScript number holds exactly. */
 const hexDigits = 12;

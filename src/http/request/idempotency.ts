@@ -12,7 +12,7 @@
 
 import { createHash } from 'node:crypto';
 import { failure } from '../../errors.ts';
-import type { Exchange } from './exchange.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 
 const keyLengthMax = 255;
 const digestCharacters = 32;

@@ -9,8 +9,8 @@
 import { failure, TercetError } from '../../errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { isLogged, type StrategyName } from '../../strategies.ts';
+import { type DatabaseAccess, type Exchange, noTerms, type Settled } from '../exchange/exchange.ts';
 import { causeHere, goToLeader, readBarrier } from './at-leader.ts';
-import { type DatabaseAccess, type Exchange, noTerms, type Settled } from './exchange.ts';
 import { settleLeaderless } from './leaderless.ts';
 import { settleMultiLeader } from './multi-leader.ts';
 import { settleSingleLeader } from './single-leader.ts';

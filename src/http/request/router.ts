@@ -5,9 +5,10 @@
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors.ts';
+import { preflightHeaders } from '../exchange/cors.ts';
+import { ClientGone, type Exchange, type Settled } from '../exchange/exchange.ts';
+import { sendEmpty, sendError } from '../exchange/respond.ts';
 import { orAtLeader } from './at-leader.ts';
-import { preflightHeaders } from './cors.ts';
-import { ClientGone, type Exchange, type Settled } from './exchange.ts';
 import {
   admitPrincipal,
   authenticate,
@@ -17,7 +18,6 @@ import {
   requireServerLevel,
   type ServerLevel,
 } from './gate.ts';
-import { sendEmpty, sendError } from './respond.ts';
 import { accessOf, settle } from './settling.ts';
 
 type Outcome = void | Promise<void>;

@@ -10,9 +10,9 @@ import { failure } from '../../errors.ts';
 import { compileSelector } from '../../query/selector.ts';
 import { type FilterWish, filterWish } from '../../services/functions.ts';
 import type { JsonObject } from '../../services/services.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { json, type Query } from '../input/query.ts';
-import type { Exchange } from './exchange.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 

@@ -9,8 +9,8 @@
 
 import { Server as HttpsServer, type ServerOptions } from 'node:https';
 import type { Socket } from 'node:net';
-import { failure } from '../errors.ts';
-import type { TlsServices } from '../services/tls-services.ts';
+import { failure } from '../../errors.ts';
+import type { TlsServices } from '../../services/tls-services.ts';
 import { endWith } from './client-errors.ts';
 
 const handshake = 22;

@@ -2,8 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { failure } from '../../errors.ts';
 import type { LeaderServices } from '../../services/services.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { goToLeader } from './at-leader.ts';
-import type { Exchange } from './exchange.ts';
 
 test('a node that leaves its group while a request waits for the next leader refuses that request alone', async () => {
   const left = failure('service_unavailable', 'This node is entering its region; try again.');

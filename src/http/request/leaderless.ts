@@ -15,8 +15,6 @@ import type { QuorumReceipt, QuorumWish } from '../../database/writes.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { LeaderlessPlace, LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
-import { oneOf, queryParameters, wholeNumber } from '../input/parameters.ts';
-import { holdSmallBody } from './at-leader.ts';
 import {
   type DatabaseAccess,
   type Exchange,
@@ -25,7 +23,9 @@ import {
   type Settled,
   type Terms,
   writeMark,
-} from './exchange.ts';
+} from '../exchange/exchange.ts';
+import { oneOf, queryParameters, wholeNumber } from '../input/parameters.ts';
+import { holdSmallBody } from './at-leader.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
 const anywhere: ReadonlySet<string> = new Set([

@@ -7,6 +7,8 @@ import { randomBytes } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision, OpenRevision } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import type { StreamedAnswer } from '../exchange/streamed-answer.ts';
 import {
   contentOf,
   contentsFor,
@@ -15,8 +17,6 @@ import {
   withoutHiddenPath,
   writeStubbed,
 } from './document-answer.ts';
-import type { Exchange } from './exchange.ts';
-import type { StreamedAnswer } from './streamed-answer.ts';
 
 /**
  * The parts of one multipart body. CouchDB's replicator is strict: nothing may follow the last boundary, and file names are

@@ -15,9 +15,6 @@ import type { WriteReceipt } from '../../database/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { later } from '../../replication/position.ts';
 import type { GroupPosition, LeaderServices } from '../../services/services.ts';
-import { ackWish } from '../input/ack-parameters.ts';
-import { count, flag } from '../input/query.ts';
-import { causeHere, goToLeader, holdSmallBody, readBarrier } from './at-leader.ts';
 import {
   type DatabaseAccess,
   type Exchange,
@@ -26,7 +23,10 @@ import {
   type Settled,
   type Terms,
   writeMark,
-} from './exchange.ts';
+} from '../exchange/exchange.ts';
+import { ackWish } from '../input/ack-parameters.ts';
+import { count, flag } from '../input/query.ts';
+import { causeHere, goToLeader, holdSmallBody, readBarrier } from './at-leader.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function settleSingleLeader(

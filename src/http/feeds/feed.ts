@@ -12,9 +12,9 @@
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
 import { timerMsMax } from '../../runtime/system-clock.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { count, type Query } from '../input/query.ts';
-import type { Exchange } from './exchange.ts';
-import { type StreamedAnswer, startStream } from './streamed-answer.ts';
 
 /** More frequent heartbeats have no use. */
 const heartbeatMsMin = 10;

@@ -5,9 +5,9 @@
 
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import type { IncomingDocument } from './document-input.ts';
-import type { Exchange } from './exchange.ts';
 
 type Kind = 'array' | 'boolean' | 'object' | 'string';
 

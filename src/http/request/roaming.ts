@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { Exchange } from './exchange.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 
 /** Undefined: no revision is missing, or this node has no peers. */
 export function fetchMissing(

@@ -15,13 +15,13 @@ import { failure, TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';
+import { inflate } from '../exchange/body.ts';
+import { taggedText } from '../exchange/entity-tag.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { asObject } from '../input/json-guard.ts';
 import { flagUnlessFalse } from '../input/query.ts';
-import { inflate } from './body.ts';
-import { taggedText } from './entity-tag.ts';
-import type { Exchange } from './exchange.ts';
-import { documentHooks, requireDocumentWrite } from './gate.ts';
-import { idempotencyKeyOf } from './idempotency.ts';
+import { documentHooks, requireDocumentWrite } from '../request/gate.ts';
+import { idempotencyKeyOf } from '../request/idempotency.ts';
 
 /** A parsed document with its final id. */
 export interface IncomingDocument {

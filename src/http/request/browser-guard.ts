@@ -17,8 +17,8 @@
 
 import { TLSSocket } from 'node:tls';
 import { failure } from '../../errors.ts';
-import { allowanceOf } from './cors.ts';
-import type { Exchange } from './exchange.ts';
+import { allowanceOf } from '../exchange/cors.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 
 const readingMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 const loopbackHost = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d{1,5})?$/i;

@@ -2,7 +2,7 @@
 
 import { failure } from '../../errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
-import { type DatabaseAccess, type Exchange, noTerms, type Terms } from './exchange.ts';
+import { type DatabaseAccess, type Exchange, noTerms, type Terms } from '../exchange/exchange.ts';
 
 /**
  * Refuses a write that would be lost: no other node copies writes that this node takes after its removal from the cluster, or
