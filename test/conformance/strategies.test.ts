@@ -75,6 +75,19 @@ describe.each(strategyNames)('a %s database of three nodes', (strategy) => {
     }
   });
 
+  test.each([
+    ['feed=longpoll&heartbeat=10000.5', /10000\.5/],
+    ['feed=continuous&timeout=x', /integer/],
+    ['feed=Longpoll', /Supported `feed` types/],
+  ])('refuses a feed with %s as the mistake of its client', async (query, reason) => {
+    for (const database of [name, 'never-created']) {
+      expect(await call(second, 'GET', `/${database}/_changes?${query}`)).toMatchObject({
+        status: 400,
+        body: { reason: expect.stringMatching(reason) },
+      });
+    }
+  });
+
   test('gives back what was written', async () => {
     const { rev } = await ok(first, 'PUT', `/${name}/written`, { text: 'é😀', list: [1, null, { a: true }] });
     expect(rev).toMatch(/^1-/);

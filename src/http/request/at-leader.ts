@@ -133,12 +133,21 @@ export async function orAtLeader(
 /**
  * A live feed waits for a leader as it waits for changes, since clients hold it open through elections: RxDB stops following a
  * database after one refusal. A lasting cause, such as a disk that takes no writes, is reported at once.
+ * @throws TercetError at once for invalid parameters of a feed. The promise rejects only for trouble of the cluster.
  */
-export async function readBarrier(
+export function readBarrier(
   exchange: Exchange,
   cluster: LeaderServices,
 ): ReturnType<LeaderServices['readBarrier']> {
   const patienceMs = exchange.segments[1] === '_changes' ? feedPatienceMs(exchange.query) : undefined;
+  return patientReadBarrier(exchange, cluster, patienceMs);
+}
+
+async function patientReadBarrier(
+  exchange: Exchange,
+  cluster: LeaderServices,
+  patienceMs: number | undefined,
+): ReturnType<LeaderServices['readBarrier']> {
   if (patienceMs === undefined) return cluster.readBarrier();
   const deadline = performance.now() + patienceMs;
   const { response, shared, signal } = exchange;
