@@ -32,6 +32,8 @@ export interface WriteOptions {
    * was overtaken, with the tombstone that keeps its content.
    */
   readonly onOvertaken?: (overtaken: OvertakenRevision) => void;
+  /** The revisions are copies from another node of the cluster, so no client is told that this node has them. */
+  readonly isCopy?: boolean | undefined;
   /** The client sends a leaderless write to the other replicas itself, so this node stores it only here. */
   readonly coordinator?: 'client';
   /** The numbers of replicas for a leaderless write. Default: those of the database. */

@@ -12,6 +12,7 @@ import type { Indexes } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
 import type { Strategies } from './strategy.ts';
 import type { TlsServices } from './tls-services.ts';
+import type { Wholeness } from './wholeness.ts';
 
 /** The sender of a request, after authentication. */
 export interface Principal {
@@ -435,6 +436,7 @@ export interface Services {
   readonly departures?: Departures;
   readonly owners?: OwnersService;
   readonly region?: RegionServices;
+  readonly wholeness?: Wholeness;
   readonly node: {
     readonly name: string;
     readonly region: string | undefined;
