@@ -155,12 +155,15 @@ export class StateSource {
   /** Gathers the latest changes, and takes out databases that have to go whole. */
   async #gatherAll(changes: Map<number, ChangesSince>): Promise<void> {
     const { catalog, settings } = this.#context;
-    for (const [reference, since] of [...changes]) {
-      changes.delete(reference);
-      if (!catalog.names().has(reference) || since.isWholeNeeded) continue;
-      const others = [...changes.values()].reduce((sum, other) => sum + other.bytes, 0);
-      await since.gather(settings.changesBytesMax - others);
-      if (since.bytes <= settings.changesBytesMax - others) changes.set(reference, since);
+    const names = catalog.names();
+    let bytes = [...changes.values()].reduce((sum, since) => sum + since.bytes, 0);
+    for (const [reference, since] of changes) {
+      bytes -= since.bytes;
+      const room = settings.changesBytesMax - bytes;
+      const isEnough = names.has(reference) && !since.isWholeNeeded;
+      if (isEnough && since.remaining > 0) await since.gather(room);
+      if (isEnough && since.bytes <= room) bytes += since.bytes;
+      else changes.delete(reference);
     }
   }
 
