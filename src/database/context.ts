@@ -22,17 +22,17 @@ export interface DatabaseContext {
   /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
   readonly node: string;
   /** Present for a leaderless database. */
-  readonly leaderless?: LeaderlessOptions;
+  readonly leaderless?: LeaderlessOptions | undefined;
   /** Returns the way of writes when the database does not write directly into its store. */
-  readonly routeWrites?: (database: Database, local: Writes) => Writes;
+  readonly routeWrites?: ((database: Database, local: Writes) => Writes) | undefined;
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly judge?: Judge | undefined;
   /** See BlobContext. */
   readonly isLogged?: boolean;
   /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are settled. */
   readonly isOfRegion?: boolean;
-  /** Called after every commit that changed documents. */
-  readonly onChange: () => void;
+  /** Called after every commit, with whether it added to the changes feed. */
+  readonly onCommit: (hasChanges: boolean) => void;
   /** Called with the cause when background work fails. */
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
 }

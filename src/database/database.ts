@@ -435,6 +435,10 @@ export class Database {
     return pendingAfter(context, place);
   }
 
+  tombstoneCount(): number {
+    return this.#counters.tombstones;
+  }
+
   documentCount(): number {
     return this.#counters.documents;
   }
@@ -647,12 +651,12 @@ export class Database {
     this.#validation.designsChanged(result.designs);
     if (result.sums !== undefined) this.leaderless?.tree.adopt(result.sums);
     for (const [bucket, count] of result.buckets) this.#buckets.set(bucket, count);
-    if (!changed) return;
+    if (!changed) return this.#context.onCommit(false);
     if (this.#compaction === undefined && this.#gone === undefined && isCompactionDue(this.#counters)) {
       this.compact();
     }
     this.#commits.committed();
-    this.#context.onChange();
+    this.#context.onCommit(true);
   }
 
   #adopt(settings: DatabaseSettings): void {

@@ -4,6 +4,7 @@ import { limits } from '../config.ts';
 import type { Digest } from '../document/revision.ts';
 import { failure } from '../errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
 import {
   catalogKey,
   catalogNameOf,
@@ -74,6 +75,8 @@ const SYSTEM_NAMES: ReadonlySet<string> = new Set(['_users', '_replicator', '_gl
 const ILLEGAL_NAME =
   'Only lowercase characters (a-z), digits (0-9), and any of the characters _, $, (, ), +, -, and / are allowed. Must begin with a letter.';
 const SWEEP_KEYS_PER_BATCH = 2_000;
+/** Opening a database mostly waits for the threads that read the disk. */
+const OPENED_AT_ONCE = 32;
 
 export class Databases {
   readonly #context: DatabasesContext;
@@ -81,6 +84,11 @@ export class Databases {
   readonly #numbers = new Map<string, number>();
   readonly #replications = new Map<string, Replication>();
   readonly #listeners = new Set<(update: DatabaseUpdate) => void>();
+  readonly #recordListeners = new Set<(name: string) => void>();
+  readonly #commitListeners = new Set<(name: string) => void>();
+  readonly #namesByIdentity = new Map<string, string>();
+  /** Undefined after a database came or went. */
+  #sortedNames: readonly string[] | undefined;
   /** Creations and deletions run one after the other. */
   #changes: Promise<unknown> = Promise.resolve();
   #sweeping: Promise<void> = Promise.resolve();
@@ -103,9 +111,19 @@ export class Databases {
     return this.#open.has(name);
   }
 
-  /** In byte order. */
+  get count(): number {
+    return this.#open.size;
+  }
+
+  /** In byte order. Work that runs on a timer, a write or a creation uses {@link follow} instead. */
   names(): readonly string[] {
-    return [...this.#open.keys()].sort();
+    this.#sortedNames ??= [...this.#open.keys()].sort();
+    return this.#sortedNames;
+  }
+
+  /** The multi-leader or leaderless database that has this identity on all nodes. */
+  nameOf(identity: string): string | undefined {
+    return this.#namesByIdentity.get(identity);
   }
 
   replication(name: string): Replication {
@@ -185,7 +203,7 @@ export class Databases {
       await this.#context.store.commit([
         { kind: 'put', key: catalogKey(name), value: Buffer.from(JSON.stringify(record)) },
       ]);
-      this.#replications.set(name, replication);
+      this.#record(name, replication);
     });
   }
 
@@ -196,14 +214,15 @@ export class Databases {
   }
 
   /**
-   * A number for keys that belong to no database yet. Unless {@link exchange} uses it, its keys are deleted after a
-   * crash.
+   * Reserves consecutive numbers for keys that belong to no database yet, and returns the first one. Unless {@link exchange}
+   * uses a number, its keys are deleted after a crash.
    */
-  reserve(): Promise<number> {
+  reserve(count = 1): Promise<number> {
     return this.#oneByOne(async () => {
-      const { number, taken } = this.#nextNumber();
-      const doomed: Operation = { kind: 'put', key: droppedKey(number), value: Buffer.from('reserved') };
-      await this.#context.store.commit([taken, doomed]);
+      const { number, taken } = this.#nextNumber(count);
+      const reserved = Buffer.from('reserved');
+      const doomed = Array.from({ length: count }, (_, at) => putOf(droppedKey(number + at), reserved));
+      if (count > 0) await this.#context.store.commit([taken, ...doomed]);
       return number;
     });
   }
@@ -231,7 +250,7 @@ export class Databases {
           ...placed.flatMap(placeOperations),
         ]);
       } finally {
-        for (const name of names) await this.#reload(name);
+        await eachSideBySide(names, OPENED_AT_ONCE, (name) => this.#reload(name));
       }
       if (isDurable) for (const number of gone) this.sweepLater(number);
       return isDurable;
@@ -244,6 +263,22 @@ export class Databases {
     return () => this.#listeners.delete(listener);
   }
 
+  /**
+   * Calls back for each database now, and again whenever one is created, replaced, configured or deleted. Writes do not count.
+   * The returned function stops that.
+   */
+  follow(listener: (name: string) => void): () => void {
+    this.#recordListeners.add(listener);
+    for (const name of this.#open.keys()) listener(name);
+    return () => this.#recordListeners.delete(listener);
+  }
+
+  /** Calls back after every commit of a database, also one that its changes feed does not show. The returned function stops that. */
+  onCommit(listener: (name: string) => void): () => void {
+    this.#commitListeners.add(listener);
+    return () => this.#commitListeners.delete(listener);
+  }
+
   /** Ends feeds and waits for unfinished work. The store stays open. */
   async close(): Promise<void> {
     this.#closed = true;
@@ -254,27 +289,30 @@ export class Databases {
 
   /** Only {@link openDatabases} and the methods that create databases may call this. */
   async load(name: string, { number, incarnation, replication }: CatalogRecord): Promise<Database> {
-    const { node, onBackgroundFailure, routeWrites, ...ports } = this.#context;
-    const route = replication && routeWrites;
+    const { clock, digest, judge, node, onBackgroundFailure, random, routeWrites, store } = this.#context;
+    // Every member is spelled out, because V8 gives an object with spread members a description of its own in memory.
     const database = await openDatabase({
-      ...ports,
+      store,
+      digest,
+      clock,
+      random,
+      judge,
       node,
       name,
       incarnation,
       keys: new DatabaseKeys(number),
       range: databaseRange(number),
-      ...(replication?.settings && {
-        leaderless: { node, resolver: () => this.#resolverOf(name) },
-      }),
+      leaderless: replication?.settings && { node, resolver: () => this.#resolverOf(name) },
       isLogged: replication !== undefined && (isLogged(replication) || replication.region !== undefined),
       isOfRegion: replication?.region !== undefined,
-      ...(route && { routeWrites: (opened, local) => route(opened, replication, local) }),
-      onChange: () => this.#tell({ name, kind: 'updated' }),
+      routeWrites: replication && routeWrites && ((opened, local) => routeWrites(opened, replication, local)),
+      onCommit: (hasChanges) => this.#committed(name, hasChanges),
       onBackgroundFailure: (work, cause) => onBackgroundFailure(`${work} of ${name}`, cause),
     });
+    if (!this.#open.has(name)) this.#sortedNames = undefined;
     this.#open.set(name, database);
-    if (replication !== undefined) this.#replications.set(name, replication);
     this.#numbers.set(name, number);
+    this.#record(name, replication);
     if (!database.hasConflictList) this.#countLater(database);
     return database;
   }
@@ -339,11 +377,11 @@ export class Databases {
     } else if (!isNew) this.#forget(name);
   }
 
-  #nextNumber(): { readonly number: number; readonly taken: Operation } {
+  #nextNumber(count = 1): { readonly number: number; readonly taken: Operation } {
     const counter = this.#context.store.get(nextNumberKey);
     const number = counter === undefined ? 1 : Buffer.from(counter).readUInt32BE();
     const next = Buffer.alloc(4);
-    next.writeUInt32BE(number + 1);
+    next.writeUInt32BE(number + count);
     return { number, taken: putOf(nextNumberKey, next) };
   }
 
@@ -356,8 +394,25 @@ export class Databases {
   #forget(name: string): void {
     this.#open.delete(name);
     this.#numbers.delete(name);
-    this.#replications.delete(name);
+    this.#sortedNames = undefined;
+    this.#record(name, undefined);
     this.#tell({ name, kind: 'deleted' });
+  }
+
+  #record(name: string, replication: Replication | undefined): void {
+    const before = this.replication(name);
+    if ('identity' in before && this.nameOf(before.identity) === name)
+      this.#namesByIdentity.delete(before.identity);
+    if (replication === undefined) this.#replications.delete(name);
+    else this.#replications.set(name, replication);
+    if (replication !== undefined && 'identity' in replication)
+      this.#namesByIdentity.set(replication.identity, name);
+    for (const listener of this.#recordListeners) listener(name);
+  }
+
+  #committed(name: string, hasChanges: boolean): void {
+    for (const listener of this.#commitListeners) listener(name);
+    if (hasChanges) this.#tell({ name, kind: 'updated' });
   }
 
   #tell(update: DatabaseUpdate): void {
@@ -370,9 +425,9 @@ export async function openDatabases(context: DatabasesContext): Promise<Database
   const databases = new Databases(context);
   const { store } = context;
   for await (const entries of store.scan(catalogRange)) {
-    for (const { key, value } of entries) {
-      await databases.load(catalogNameOf(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord);
-    }
+    await eachSideBySide(entries, OPENED_AT_ONCE, ({ key, value }) =>
+      databases.load(catalogNameOf(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
+    );
   }
   for await (const entries of store.scan(droppedRange, { keysOnly: true })) {
     for (const { key } of entries) databases.sweepLater(droppedNumberOf(key));

@@ -99,8 +99,8 @@ export class PeersOfClients implements RoamingClients {
 
   async #serve({ caughtUp, id, identity, version }: Message): Promise<Uint8Array> {
     const { databases } = this.#options;
-    const name = databases.names().find((one) => this.#identityOf(one) === identity);
-    if (name === undefined) return encode({ identity });
+    const name = databases.nameOf(identity) ?? identity;
+    if (!databases.has(name) || this.#identityOf(name) !== identity) return encode({ identity });
     const database = databases.get(name);
     if (caughtUp !== undefined) await database.hasCaughtUpWith(caughtUp);
     if (id === undefined) return encode({ identity });

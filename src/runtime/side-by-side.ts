@@ -57,3 +57,23 @@ export class SideBySide {
     if (this.#failure !== undefined) throw this.#failure.cause;
   }
 }
+
+/**
+ * Does the work for each item, for at most `atOnce` items at a time.
+ * @throws the first error, once the work that had begun has ended; no further work begins after an error
+ */
+export async function eachSideBySide<Item>(
+  items: Iterable<Item>,
+  atOnce: number,
+  work: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const all = [...items];
+  const failures: unknown[] = [];
+  let next = 0;
+  const takeItems = async () => {
+    while (next < all.length && failures.length === 0) await work(all[next++]!);
+  };
+  const length = Math.min(atOnce, all.length);
+  await Promise.all(Array.from({ length }, () => takeItems().catch((cause) => failures.push(cause))));
+  if (failures.length > 0) throw failures[0];
+}

@@ -64,7 +64,7 @@ function statistics(exchange: Exchange): Tree {
       httpd: { requests: counter(counters.requests, 'number of HTTP requests') },
       httpd_request_methods: Object.fromEntries(methods),
       httpd_status_codes: Object.fromEntries(statuses),
-      open_databases: counter(exchange.services.databases.names().length, 'number of open databases'),
+      open_databases: counter(exchange.services.databases.count, 'number of open databases'),
     },
   };
 }
@@ -92,7 +92,7 @@ function prometheus(exchange: Exchange): string {
     '# TYPE couchdb_httpd_status_codes counter',
     ...[...counters.statuses].map(([code, value]) => `couchdb_httpd_status_codes{code="${code}"} ${value}`),
     '# TYPE couchdb_open_databases gauge',
-    `couchdb_open_databases ${databases.names().length}`,
+    `couchdb_open_databases ${databases.count}`,
     '# TYPE tercet_live_feeds gauge',
     `tercet_live_feeds ${feeds.size}`,
     '# TYPE tercet_resident_memory_bytes gauge',

@@ -91,7 +91,7 @@ describe('Content of a database whose writes come by a log', () => {
         random: systemRandom,
         isLogged,
         node: 'n1',
-        onChange: () => {},
+        onCommit: () => {},
         onBackgroundFailure: (_work, cause) => expect.fail(String(cause)),
       });
     const database = await open(true);

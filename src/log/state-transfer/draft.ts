@@ -61,9 +61,13 @@ export class StateDraft {
 
   async begin(offers: readonly OfferedDatabase[]): Promise<void> {
     const { databases } = this.#context;
-    for (const offered of offers) {
+    const places = offers.map((offered) => {
       const kept = this.#keptFor(offered);
-      const number = kept === undefined ? await databases.reserve() : databases.numberOf(kept);
+      return { offered, kept, here: kept === undefined ? undefined : databases.numberOf(kept) };
+    });
+    let reserved = await databases.reserve(places.filter(({ here }) => here === undefined).length);
+    for (const { here, kept, offered } of places) {
+      const number = here ?? reserved++;
       const keys = new DatabaseKeys(number);
       this.#databases.set(offered.reference, { offered, number, kept, keys, records: [], missing: [] });
     }
