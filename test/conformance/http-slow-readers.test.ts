@@ -105,3 +105,19 @@ test.each(['/db/large', '/db/_all_docs?include_docs=true', '/db/_changes?include
     await impatient.close();
   },
 );
+
+test.each(['/news/_changes?since=now', '/_db_updates?since=now'])(
+  'long polls of %s that only wait stay open, also while silent clients fill the memory',
+  async (path) => {
+    await app.request('PUT', '/news');
+    const url = `http://127.0.0.1:${app.port}${path}&feed=longpoll&heartbeat=1000`;
+    const polls = await Promise.all(Array.from({ length: 250 }, () => fetch(url)));
+    const heard = Promise.all(polls.map((poll) => poll.text().catch(() => 'cut off')));
+    const warnings = app.warnings.length;
+    for (let client = 0; client < 6; client += 1) silentClient(app, '/db/large');
+    await expect.poll(() => app.warnings.length).toBeGreaterThan(warnings);
+    await app.request('POST', '/news', {});
+    expect((await heard).filter((text) => text.includes('"seq"')).length).toBe(polls.length);
+    leave();
+  },
+);

@@ -318,6 +318,8 @@ function relayAnswer(exchange: Exchange, reply: IncomingMessage): void {
     if (!notRelayed.has(name.toLowerCase())) headers.push(name, reply.rawHeaders[at + 1] ?? '');
   }
   writeHead(exchange, reply.statusCode ?? 502, headers);
+  // The client of a quiet feed learns from the head that it is connected.
+  if (reply.headers['content-length'] === undefined) exchange.response.flushHeaders();
   void passOn(exchange, reply);
 }
 
@@ -326,7 +328,7 @@ async function passOn({ response, shared }: Exchange, reply: IncomingMessage): P
   // Once the client is gone no one reads the rest, and a live feed would go on for ever.
   response.once('close', () => reply.destroy());
   try {
-    for await (const chunk of reply) await shared.answers.write(answer, [chunk]);
+    for await (const chunk of reply) await shared.answers.writeAndRest(answer, [chunk]);
     await shared.answers.end(answer, []);
   } catch {
     // The other node broke off, so this answer is cut too: otherwise it would look complete.

@@ -13,6 +13,8 @@ import { acceptsGzip, type Headers, sendBytes, sendPieces, writeHead } from './r
 const chunkBytes = 65_536;
 /** Most answers are far smaller than a chunk, so the first buffer is small. */
 const firstBufferBytes = 8_192;
+/** Thousands of feeds may wait at once, and each of them keeps a buffer. */
+const restingBufferBytes = 512;
 /** Larger pieces are sent without a copy. */
 const ownPieceBytesMin = 16_384;
 /** Approximate memory of a compressor. */
@@ -46,7 +48,7 @@ export class StreamedAnswer {
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #buffer = nothing;
-  #bufferBytes = firstBufferBytes;
+  #bufferBytes: number;
   #used = 0;
   #gzip: Gzip | undefined;
   #isWaiting = false;
@@ -54,6 +56,7 @@ export class StreamedAnswer {
   constructor(exchange: Exchange, settings: StreamSettings) {
     this.#exchange = exchange;
     this.#settings = settings;
+    this.#bufferBytes = settings.live === true ? restingBufferBytes : firstBufferBytes;
   }
 
   /** Sends the head now, so that the client of a quiet feed knows that it is connected. */
@@ -96,23 +99,22 @@ export class StreamedAnswer {
   }
 
   /**
-   * Hands the gathered rows to the connection, and waits while the client is behind.
+   * Hands the gathered rows to the connection, and waits while the client is behind. An answer that is not full has
+   * nothing more to send for now, and rests.
    * @param source bytes of the data from which the rows were made, if these are separate and large
    * @throws ClientGone
    */
   async flush(source = 0): Promise<void> {
     const { response, shared } = this.#exchange;
     if (response.destroyed) throw new ClientGone();
+    const { isFull } = this;
     const pieces = this.#take();
-    if (pieces.length === 0) {
-      shared.answers.pause(response);
-      return;
-    }
-    this.#begin();
+    if (pieces.length > 0) this.#begin();
     this.#isWaiting = true;
     const target = this.#gzip ?? response;
     const beside = source + heldBesideBytes + (this.#gzip === undefined ? 0 : gzipBytes);
-    await shared.answers.write({ response, target }, pieces, beside);
+    if (isFull) await shared.answers.write({ response, target }, pieces, beside);
+    else await shared.answers.writeAndRest({ response, target }, pieces, beside);
     this.#isWaiting = false;
     if (response.destroyed) throw new ClientGone();
   }
@@ -181,6 +183,8 @@ export class StreamedAnswer {
 
   #take(): readonly Uint8Array[] {
     this.#cut();
+    this.#bufferBytes = this.isFull ? chunkBytes : restingBufferBytes;
+    if (!this.isFull && this.#buffer.buffer.byteLength > firstBufferBytes) this.#buffer = nothing;
     const pieces = this.#pieces;
     this.#pieces = [];
     this.#piecesBytes = 0;
@@ -193,7 +197,6 @@ export class StreamedAnswer {
     this.#pieces.push(this.#buffer.subarray(0, this.#used));
     this.#piecesBytes += this.#used;
     this.#buffer = this.#buffer.subarray(this.#used);
-    this.#bufferBytes = chunkBytes;
     this.#used = 0;
   }
 

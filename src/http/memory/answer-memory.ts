@@ -76,7 +76,7 @@ export class AnswerMemory {
 
   /**
    * Hands bytes on as the client takes them. Resolves when the answer may read more, or early when the client is gone. The
-   * bytes count until the next piece takes their place, or until a {@link pause}.
+   * bytes count until the next piece takes their place.
    * @param beside bytes that the answer holds in addition
    */
   async write(answer: Target, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
@@ -89,8 +89,18 @@ export class AnswerMemory {
     else this.#wait(response, { socket: response.socket, bytes: held, sinceMs: Number.POSITIVE_INFINITY });
   }
 
-  /** Releases the memory of an answer that will continue later. */
-  pause(response: ServerResponse): void {
+  /**
+   * Hands on a few bytes after which the answer may be silent for long, as a feed is. The bytes need no turn, and count only
+   * while the client is behind. So the node never cuts off a client that has read everything and waits for news.
+   * @param beside bytes that the answer holds in addition while the client is behind
+   */
+  async writeAndRest({ response, target }: Target, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
+    for (const piece of pieces) {
+      target.write(piece);
+      this.#turns.took(piece.length);
+    }
+    if (target.writableNeedDrain)
+      await this.#holdUntil(drained(target, response), response, beside + bytesOf(pieces));
     this.#release(response);
   }
 
