@@ -1,0 +1,54 @@
+/** Gives each message of another node to the one part that has registered for its kind. messages.ts lists the kinds. */
+
+import { assert } from '../errors.ts';
+import { type Message, messages } from './messages.ts';
+import { type MessageHandler, PeerRefusal, type RequestHandler } from './peer-acceptor.ts';
+
+export type PeerRequest = Message & { readonly form: 'request' };
+
+/** Returns undefined while this node has no part in the matter. The node then refuses the request like an unknown one. */
+export type Answering = (from: string, bytes: Uint8Array) => Uint8Array | Promise<Uint8Array> | undefined;
+type Hearing = (from: string, bytes: Uint8Array) => void;
+
+export class Inbox {
+  readonly #self: string;
+  readonly #handlers = { notice: new Map<number, Hearing>(), request: new Map<number, Answering>() };
+  readonly #goneListeners: ((peer: string) => void)[] = [];
+
+  constructor(self: string) {
+    this.#self = self;
+  }
+
+  answer({ kind }: PeerRequest, handler: Answering): void {
+    assert(!this.#handlers.request.has(kind), `requests of kind ${kind} have only one handler`);
+    this.#handlers.request.set(kind, handler);
+  }
+
+  hear({ kind }: Message & { readonly form: 'notice' }, handler: Hearing): void {
+    assert(!this.#handlers.notice.has(kind), `notices of kind ${kind} have only one handler`);
+    this.#handlers.notice.set(kind, handler);
+  }
+
+  /** Calls back when the process of a peer has ended, so that its address refuses connections. */
+  onGone(listener: (peer: string) => void): void {
+    this.#goneListeners.push(listener);
+  }
+
+  /** Keeps a node from starting that would leave a kind of message unanswered. */
+  start(): void {
+    for (const [name, { by, form, kind }] of Object.entries(messages))
+      assert(this.#handlers[form].has(kind), `${by} registers a handler for the message ${name}`);
+  }
+
+  readonly onMessage: MessageHandler = (from, kind, bytes) => this.#handlers.notice.get(kind)?.(from, bytes);
+
+  readonly onRequest: RequestHandler = (from, kind, bytes) => {
+    const answer = this.#handlers.request.get(kind)?.(from, bytes);
+    if (answer === undefined) throw new PeerRefusal(`${this.#self} does not know requests of kind ${kind}`);
+    return answer;
+  };
+
+  tellGone(peer: string): void {
+    for (const listener of this.#goneListeners) listener(peer);
+  }
+}

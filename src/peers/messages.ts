@@ -1,0 +1,69 @@
+/**
+ * Every kind of message between nodes: its number, its meaning, and the file that answers it.
+ *
+ * To add one, give it a row here, send it with `messages.NAME.kind`, and register its handler with the node's inbox (inbox.ts).
+ *
+ * Releases work together during an upgrade, so a number keeps its meaning for ever. 32 and 34 are retired, and numbers from 240 on
+ * belong to the transport (peer-frames.ts). A node drops a notice that it does not know, and refuses such a request.
+ */
+
+export interface Message {
+  readonly kind: number;
+  /** A request gets an answer. A notice gets none, and may be lost. */
+  readonly form: 'notice' | 'request';
+  /** The file in src/ that registers the handler. */
+  readonly by: string;
+}
+
+export const messages = {
+  /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
+  groupLetter: { kind: 16, form: 'notice', by: 'log/group/node-groups.ts' },
+  /** A question beside Raft: a greeting, a wish to join, a change of members or of the leader. */
+  groupCall: { kind: 17, form: 'request', by: 'log/group/node-groups.ts' },
+  /** The leader tells through which index all members have the log. */
+  groupTruncate: { kind: 18, form: 'notice', by: 'log/group/node-groups.ts' },
+  /** A notice of kind 16 or 18 for the region's group. */
+  numberedNotice: { kind: 19, form: 'notice', by: 'log/group/node-groups.ts' },
+  /** A request of kind 17 for the region's group. */
+  numberedCall: { kind: 19, form: 'request', by: 'log/group/node-groups.ts' },
+
+  /** A node that the cluster's log does not reach fetches the catalog and the single-leader databases. */
+  clusterState: { kind: 33, form: 'request', by: 'log/replicated-log.ts' },
+  /** A follower brings edits of single-leader databases to the leader. */
+  clusterEdits: { kind: 35, form: 'request', by: 'log/replicated-log.ts' },
+  /** A deposed leader brings the writes that it alone had to the present one. */
+  lateWrites: { kind: 36, form: 'request', by: 'single-leader/single-leader.ts' },
+  /** Nodes find out whether they have all data of a node that leaves. */
+  departure: { kind: 40, form: 'request', by: 'cluster/departures.ts' },
+
+  /** Revisions that a leaderless replica joins into its documents. */
+  replicaInsert: { kind: 48, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A question for digests of documents. */
+  replicaDigests: { kind: 49, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A question for all leaves of documents. */
+  replicaDocuments: { kind: 50, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
+  replicaQuestion: { kind: 51, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A chunk of an attachment's content. */
+  replicaContent: { kind: 52, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A sign of life, for the failure detector. */
+  replicaHeartbeat: { kind: 53, form: 'notice', by: 'leaderless/open-replicas.ts' },
+  /** A question of a round of anti-entropy. */
+  replicaCompare: { kind: 54, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A question for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
+  replicaRead: { kind: 55, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A question for a part of a document that does not fit into one frame. */
+  replicaPart: { kind: 56, form: 'request', by: 'leaderless/peer-desk.ts' },
+
+  /** The checkpoint of a client whose requests reach different nodes. */
+  checkpoint: { kind: 64, form: 'request', by: 'multi-leader/roaming-clients.ts' },
+  /** A question for the region of a node, with its members and its leader. */
+  regionStanding: { kind: 65, form: 'request', by: 'multi-leader/regions/standings.ts' },
+  /** A node that its region's log does not reach fetches the multi-leader databases. */
+  regionState: { kind: 66, form: 'request', by: 'log/replicated-log.ts' },
+  /** A follower brings edits of multi-leader databases to the leader of its region. */
+  regionEdits: { kind: 67, form: 'request', by: 'log/replicated-log.ts' },
+
+  /** Keystrokes and cursors in a document that people edit live at several nodes. */
+  liveEditing: { kind: 72, form: 'request', by: 'collaborate/pages.ts' },
+} as const satisfies Record<string, Message>;
