@@ -1,7 +1,7 @@
 /**
  * The cluster as a node sees it: who leads, who is a member, which databases there are, and how these are replicated.
  *
- * The group (src/log/group) keeps the log, and the catalog (catalog/catalog.ts) applies it. This file offers both to HTTP and to the
+ * The cluster's log (log/replicated-log.ts) has the entries, and the catalog applies them. This file offers both to HTTP and to the
  * strategies.
  */
 
@@ -24,10 +24,11 @@ import {
   withOwners,
 } from '../log/catalog/replication-choice.ts';
 import type { Group } from '../log/group/group.ts';
-import { removedText } from '../log/group/removal.ts';
 import { handOver } from '../log/handing-over.ts';
+import type { Leadership } from '../log/leadership.ts';
+import type { UsedLog } from '../log/replicated-log.ts';
 import { shownStatus } from '../log/shown-status.ts';
-import { CommandLog, catalogAck } from '../log/writes/command-log.ts';
+import { type CommandLog, catalogAck } from '../log/writes/command-log.ts';
 import { mustBeConfirmable } from '../log/writes/enough-followers.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -42,7 +43,6 @@ import type {
 } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
 import type { Addresses } from './addresses.ts';
-import { Leadership } from './leadership.ts';
 import { NodeAdministration } from './node-administration.ts';
 import { type PromotionWish, promoteHere } from './promotion.ts';
 
@@ -53,11 +53,9 @@ const droppedMeanwhile =
 export interface ClusterContext {
   readonly clock: Clock;
   readonly random: Random;
-  readonly tickMs: number;
-  readonly followerWrites: 'forward' | 'refuse';
+  readonly databases: Databases;
   readonly addresses: Addresses;
-  /** Undefined for a node that has no secret to share. */
-  readonly transport: PeerTransport | undefined;
+  readonly transport: PeerTransport;
   readonly hasSecret: boolean;
   readonly leaderChoice: LeaderChoice;
   readonly readLease: boolean;
@@ -66,11 +64,6 @@ export interface ClusterContext {
   readonly askLeader?: (url: string) => Promise<string | null | undefined>;
   /** Chooses the N nodes that will hold a new leaderless database. */
   readonly placeOwners: PlaceOwners;
-}
-
-export interface ClusterParts {
-  readonly databases: Databases;
-  readonly group: Group;
 }
 
 export class Cluster implements ClusterServices {
@@ -82,31 +75,19 @@ export class Cluster implements ClusterServices {
   readonly #context: ClusterContext;
   readonly #drops = new IdLocks();
   readonly #leadership: Leadership;
-  #parts: ClusterParts | undefined;
+  readonly #replicated: UsedLog;
+  readonly #databases: Databases;
 
-  constructor(context: ClusterContext) {
+  constructor(replicated: UsedLog, context: ClusterContext) {
     this.#context = context;
-    const { addresses, clock, hasSecret, leaderChoice, tickMs, transport } = context;
-    const group = () => this.#group;
-    this.nodes = new NodeAdministration({ group, addresses, transport, hasSecret, leaderChoice, clock });
-    this.log = new CommandLog({ group, clock, tickMs });
-    this.#leadership = new Leadership({
-      group,
-      clock,
-      addresses,
-      followerWrites: context.followerWrites,
-      // A follower needs a stream to the leader to take edits there itself.
-      forwardsEdits: transport !== undefined,
-      removal: () => this.removal(),
-    });
-    this.leaderChoice = leaderChoice;
+    this.#replicated = replicated;
+    this.#databases = context.databases;
+    this.#leadership = replicated.leadership;
+    this.log = replicated.commands;
+    this.nodes = new NodeAdministration({ ...context, group: () => replicated.group });
+    this.leaderChoice = context.leaderChoice;
     this.readLease = context.readLease;
     this.peerHeaders = context.peerHeaders;
-  }
-
-  /** Hands in the databases and the group. The databases are opened first, so their writes can only be served from here on. */
-  begin(parts: ClusterParts): void {
-    this.#parts = parts;
   }
 
   get followerWrites(): 'forward' | 'refuse' {
@@ -142,8 +123,7 @@ export class Cluster implements ClusterServices {
   }
 
   removal(): string | undefined {
-    const { removal } = this.#group.standing();
-    return removal && removedText(this.#group.status().id, removal);
+    return this.#replicated.removal();
   }
 
   policies(): ReadonlyMap<string, AckSettings> {
@@ -306,16 +286,7 @@ export class Cluster implements ClusterServices {
   }
 
   get #group(): Group {
-    return this.#begun().group;
-  }
-
-  get #databases(): Databases {
-    return this.#begun().databases;
-  }
-
-  #begun(): ClusterParts {
-    if (this.#parts === undefined) throw failure('service_unavailable', 'The node is starting.');
-    return this.#parts;
+    return this.#replicated.group;
   }
 
   async #change(command: Command): Promise<void> {
@@ -350,8 +321,8 @@ export class Cluster implements ClusterServices {
   }
 
   #whyApart(name: string): string | undefined {
-    const state = this.#context.transport?.linkState(name);
-    return state?.kind === 'down' && state.isRefused ? state.reason.replace(/^\d{3}: /, '') : undefined;
+    const state = this.#context.transport.linkState(name);
+    return state.kind === 'down' && state.isRefused ? state.reason.replace(/^\d{3}: /, '') : undefined;
   }
 }
 

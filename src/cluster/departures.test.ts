@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { Inbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { type DeparturesContext, NodeDepartures } from './departures.ts';
@@ -17,6 +18,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     rounds: Awaited<ReturnType<DeparturesContext['leaderless']['compareNow']>>;
   } = { rounds: [] };
   const names = ['n1', ...Object.keys(copied)];
+  const inboxes = new Map(names.map((name) => [name, new Inbox(name)]));
   for (const self of names) {
     const databases = {
       names: () => ['calendar'],
@@ -46,12 +48,13 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         { database: 'calendar', through: `${copies[self]}-0123456789abcdef`, pending: 0, error: undefined },
       ],
       lookAgain: () => passedOver[self],
+      inbox: inboxes.get(self)!,
       transport: {
         linkState: () => ({ kind: 'up' as const, sinceMs: 0 }),
         request: async (peer: string, kind: number, bytes: Uint8Array) => {
           if (peer !== 'n1' && copies[peer] === undefined)
             throw new PeerRequestError('timed_out', 'unknown', peer);
-          return nodes.get(peer)!.serve(kind, bytes)!;
+          return inboxes.get(peer)!.onRequest(self, kind, bytes);
         },
       },
     };

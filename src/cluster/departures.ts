@@ -24,6 +24,8 @@
 
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
 import { isObject, objectIn } from '../peers/peer-json.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -33,8 +35,6 @@ import type { Clock } from '../runtime/ports.ts';
 import type { ComparedReplica, LeaderlessServices } from '../services/leaderless-services.ts';
 import type { ClusterMember, Departures, FillingDatabase } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
-
-const departureKind = 40;
 
 const answerMsMax = 5_000;
 /** A comparison of leaderless replicas reads all of their hash trees, and copies missing documents. */
@@ -105,6 +105,7 @@ export interface DeparturesContext {
   readonly applied: () => number;
   /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
   readonly region?: () => RegionOfNode | undefined;
+  readonly inbox: Inbox;
   readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
   /** How far this node has copied the databases of a peer. */
   readonly copiedFrom: (peer: string) => readonly {
@@ -128,6 +129,9 @@ export class NodeDepartures implements Departures {
 
   constructor(context: DeparturesContext) {
     this.#context = context;
+    context.inbox.answer(messages.departure, async (_, bytes) =>
+      Buffer.from(JSON.stringify({ extents: await this.#answer(objectIn(bytes) as Question) })),
+    );
   }
 
   isLeaving(): boolean {
@@ -228,14 +232,6 @@ export class NodeDepartures implements Departures {
       copiedFrom(from)
         .filter(({ pending = 0 }) => pending > changesLeftMax)
         .map(({ database, pending = 0 }) => ({ database, from, changesPending: pending })),
-    );
-  }
-
-  /** For the transport's `onRequest`; undefined for a kind that another part answers. */
-  serve(kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    if (kind !== departureKind) return undefined;
-    return this.#answer(objectIn(bytes) as Question).then((extents) =>
-      Buffer.from(JSON.stringify({ extents })),
     );
   }
 
@@ -427,7 +423,7 @@ export class NodeDepartures implements Departures {
     try {
       const bytes = Buffer.from(JSON.stringify(question));
       const { extents } = objectIn(
-        await this.#context.transport.request(node, departureKind, bytes, { timeoutMs }),
+        await this.#context.transport.request(node, messages.departure.kind, bytes, { timeoutMs }),
       );
       return Array.isArray(extents) ? extents.filter(isExtent) : undefined;
     } catch (error) {

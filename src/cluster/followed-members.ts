@@ -4,8 +4,7 @@ import type { Addresses } from './addresses.ts';
 
 export interface MemberFollowers {
   readonly addresses: Addresses;
-  /** Undefined for a node that has no peers. */
-  readonly transport: Pick<PeerTransport, 'addPeer' | 'removePeer'> | undefined;
+  readonly transport: Pick<PeerTransport, 'addPeer' | 'removePeer'>;
 }
 
 /**
@@ -17,8 +16,8 @@ export function followMembers(
   { addresses, transport }: MemberFollowers,
 ): () => void {
   const stop = addresses.onChange(({ added, removed }) => {
-    for (const peer of added) transport?.addPeer(peer);
-    for (const { name } of removed) void transport?.removePeer(name);
+    for (const peer of added) transport.addPeer(peer);
+    for (const { name } of removed) void transport.removePeer(name);
   });
   const learn = ({ leftBehind, members, stopped }: GroupStatus): void => {
     if (!stopped) addresses.setMembers(members, leftBehind);

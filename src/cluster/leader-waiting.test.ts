@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { waitingMax } from './leadership.ts';
+import { waitingMax } from '../log/leadership.ts';
 import { closeClusterNodes, startClusterNode } from './test-clusters.ts';
 
 afterEach(closeClusterNodes);

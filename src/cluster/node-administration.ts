@@ -27,8 +27,7 @@ const pollMs = 25;
 export interface NodeAdministrationContext {
   readonly group: () => Group;
   readonly addresses: Addresses;
-  /** Undefined for a node that has no secret to share. */
-  readonly transport: Pick<PeerTransport, 'linkState'> | undefined;
+  readonly transport: Pick<PeerTransport, 'linkState' | 'takesPeers'>;
   /** Without a secret, only nodes on this machine can be added. */
   readonly hasSecret: boolean;
   readonly leaderChoice: LeaderChoice;
@@ -118,7 +117,7 @@ export class NodeAdministration implements ClusterNodes {
     }
     const other = addresses.peers().find((peer) => peer.url === url && peer.name !== name);
     if (other !== undefined) throw failure('conflict', `${url} is the address of ${other.name}.`);
-    if (transport === undefined || (!hasSecret && !isLoopback(new URL(url).hostname))) {
+    if (!transport.takesPeers || (!hasSecret && !isLoopback(new URL(url).hostname))) {
       throw failure(
         'precondition_failed',
         `${self} was started without a secret, by which nodes know each other: restart all with the same --secret-file.`,
@@ -138,11 +137,11 @@ export class NodeAdministration implements ClusterNodes {
     const { clock, transport } = this.#context;
     const invitedAt = clock.monotonic();
     for (;;) {
-      const state = transport?.linkState(name);
-      if (state?.kind === 'up') return;
-      const patienceMs = state?.kind !== 'down' ? meetingMsMax : state.isRefused ? 0 : startingMsMax;
+      const state = transport.linkState(name);
+      if (state.kind === 'up') return;
+      const patienceMs = state.kind !== 'down' ? meetingMsMax : state.isRefused ? 0 : startingMsMax;
       if (clock.monotonic() - invitedAt >= patienceMs) {
-        const why = state?.kind === 'down' ? state.reason : 'it does not answer';
+        const why = state.kind === 'down' ? state.reason : 'it does not answer';
         throw failure(
           'service_unavailable',
           `${name} cannot be reached at ${url} (${why}): is it running, with --node ${name} and --join? Nothing was changed.`,

@@ -3,20 +3,17 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
 import type { Databases } from '../database/databases.ts';
-import { openTestDatabases } from '../database/test-database.ts';
+import { testDatabases } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
 import { raftDefaults } from '../log/group/raft/state.ts';
 import type { GroupSettings } from '../log/group/settings.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { Inbox } from '../peers/inbox.ts';
 import { closeTestNodes, link, startNode, type TestNode, until } from '../peers/test-peers.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import { SingleLeader } from '../single-leader/single-leader.ts';
 import { catalogRange } from '../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
+import { openBareCluster } from '../wiring/bare-cluster.ts';
 import { Addresses } from './addresses.ts';
-import { Cluster } from './cluster.ts';
-import { type OpenCluster, openCluster } from './open-cluster.ts';
+import type { Cluster } from './cluster.ts';
 
 /** Logs so short that a node which is away for a moment needs a state. */
 const shortLogs: Partial<GroupSettings> = {
@@ -102,53 +99,21 @@ export async function startClusterNode(
   directory: TestDataDirectory = createDirectory(),
   { isAdvertised = false, mayFound = true }: ClusterNodeOptions = {},
 ): Promise<ClusterNode> {
-  let opened: OpenCluster | undefined;
+  const inbox = new Inbox(name);
   const complaints: string[] = [];
-  const node = await startNode(name, {
-    onMessage: (from, kind, bytes) => opened?.receive(from, kind, bytes),
-    onRequest: (from, kind, bytes) => {
-      const answer = opened?.serve(from, kind, bytes);
-      if (answer === undefined) throw new PeerRefusal('not now');
-      return answer;
-    },
-  });
+  const node = await startNode(name, inbox);
   const { store, uuid } = directory;
-  const clockAndRandom = { clock: systemClock, random: systemRandom };
   const addresses = new Addresses({
     self: name,
     url: isAdvertised ? node.url : undefined,
     fixed: [],
     learned: [],
   });
-  const cluster = new Cluster({
-    ...clockAndRandom,
-    tickMs: 20,
-    followerWrites: 'forward',
-    addresses,
-    transport: node.transport,
-    hasSecret: false,
-    leaderChoice: 'elected',
-    readLease: false,
-    peerHeaders: () => ({}),
-    placeOwners: ({ n, nodes }) => nodes.slice(0, n),
-  });
-  const singleLeader = new SingleLeader({
-    cluster,
-    clock: systemClock,
-    requireWriter: (onBehalfOf) => {
-      if (onBehalfOf !== 'kim') throw failure('forbidden');
-      return { name: onBehalfOf, roles: [], isAdmin: false };
-    },
-  });
-  const databases = await openTestDatabases(
-    store,
-    systemClock,
-    (...routed) => singleLeader.routeWrites(...routed) ?? cluster.routeWrites(...routed),
-  );
+  const databases = testDatabases(store);
   const complain = (fields: object, message: string) =>
     complaints.push(`${message} ${String(Object.values(fields))}`);
-  opened = await openCluster(cluster, {
-    ...clockAndRandom,
+  const { close, cluster } = await openBareCluster({
+    inbox,
     store,
     databases,
     diskUuid: uuid,
@@ -157,14 +122,13 @@ export async function startClusterNode(
     peers: names.filter((peer) => peer !== name),
     mayFound,
     addresses,
-    leaderChoice: 'elected',
-    readLease: false,
     log: { info: () => {}, warn: complain, error: complain },
-    askMembership: async () => undefined,
     settings: shortLogs,
-    openContent: singleLeader.openContent,
+    requireWriter: (onBehalfOf) => {
+      if (onBehalfOf !== 'kim') throw failure('forbidden');
+      return { name: onBehalfOf, roles: [], isAdmin: false };
+    },
   });
-  const closing = opened;
   const started: Running = {
     name,
     url: node.url,
@@ -177,7 +141,7 @@ export async function startClusterNode(
     ask: (peer, kind, bytes) => node.transport.request(peer, kind, bytes, { timeoutMs: 5_000 }),
     async close() {
       running.delete(started);
-      await closing.close();
+      await close();
       await node.close();
       await databases.close();
     },

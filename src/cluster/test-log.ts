@@ -5,13 +5,18 @@
 
 import { randomUUID } from 'node:crypto';
 import type { Databases } from '../database/databases.ts';
-import { openTestDatabases } from '../database/test-database.ts';
+import { openTestDatabases, testDatabases } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
 import { Catalog } from '../log/catalog/catalog.ts';
 import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult } from '../log/group/group.ts';
 import type { AckRule } from '../log/group/raft/ack-policy.ts';
 import { asIndex, asTerm } from '../log/group/raft/entry.ts';
 import type { GroupStanding } from '../log/group/status.ts';
+import { Leadership } from '../log/leadership.ts';
+import type { UsedLog } from '../log/replicated-log.ts';
+import { CommandLog } from '../log/writes/command-log.ts';
+import { Inbox } from '../peers/inbox.ts';
+import { noPeers } from '../peers/peer-transport.ts';
 import type { NodeId } from '../replication/strategy.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
@@ -20,8 +25,6 @@ import type { MemoryStore } from '../store/memory-store.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import { Addresses } from './addresses.ts';
 import { Cluster } from './cluster.ts';
-
-const admin = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 export interface TestReplica {
   readonly store: MemoryStore;
@@ -47,25 +50,45 @@ export class TestLog {
 
   /** Opens the replica that applies proposals at once. */
   async openLeader(): Promise<TestReplica & { readonly cluster: Cluster }> {
-    const cluster = new Cluster({
+    const store = createMemoryStore();
+    const databases = testDatabases(store);
+    const group = this.#group();
+    const common = {
+      store,
+      databases,
       clock: systemClock,
-      random: systemRandom,
-      tickMs: 50,
-      followerWrites: 'forward',
+      transport: noPeers,
+      group: () => group,
+      removal: () => undefined,
       addresses: new Addresses({ self: 'n1', url: undefined, fixed: [], learned: [] }),
-      transport: undefined,
+    };
+    const replicated: UsedLog = {
+      group,
+      removal: common.removal,
+      commands: new CommandLog({ ...common, tickMs: 50 }),
+      leadership: new Leadership({ ...common, followerWrites: 'forward', forwardsEdits: false }),
+      forward: () => Promise.reject(failure('not_leader')),
+    };
+    const cluster = new Cluster(replicated, {
+      ...common,
+      random: systemRandom,
       hasSecret: false,
       leaderChoice: 'elected',
       readLease: false,
       peerHeaders: () => ({}),
       placeOwners: ({ n, nodes }) => nodes.slice(0, n),
     });
-    const singleLeader = new SingleLeader({ cluster, clock: systemClock, requireWriter: () => admin });
-    const replica = await openReplica(
-      createMemoryStore(),
+    const singleLeader = new SingleLeader({
+      ...common,
+      cluster,
+      replicated,
+      inbox: new Inbox('n1'),
+      log: console,
+    });
+    await databases.open(
       (...routed) => singleLeader.routeWrites(...routed) ?? cluster.routeWrites(...routed),
     );
-    cluster.begin({ databases: replica.databases, group: this.#group() });
+    const replica = replicaOver(store, databases);
     this.#leader = replica;
     return { ...replica, cluster };
   }
@@ -204,11 +227,11 @@ function acknowledged({ index, term }: CommittedEntry, { policy }: AckRule): Pro
 }
 
 /** Opens a replica that follows: a test applies the log's entries to it. */
-export async function openReplica(
-  store: MemoryStore = createMemoryStore(),
-  routeWrites?: Cluster['routeWrites'],
-): Promise<TestReplica> {
-  const databases = await openTestDatabases(store, undefined, routeWrites);
+export async function openReplica(store: MemoryStore = createMemoryStore()): Promise<TestReplica> {
+  return replicaOver(store, await openTestDatabases(store));
+}
+
+function replicaOver(store: MemoryStore, databases: Databases): TestReplica {
   const onMovedAside = () => undefined;
   return {
     store,

@@ -25,9 +25,6 @@ import type { Principal } from '../services/services.ts';
 import type { LiveLimits } from './limits.ts';
 import type { PresenceChange } from './messages.ts';
 
-/** The kind of the frames; peer-frames.ts says which kinds are free for this. */
-export const collaborateKind = 72;
-
 /** What a frame says. */
 const joinWord = 0;
 const editWord = 1;

@@ -8,13 +8,15 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { Digest } from '../document/revision.ts';
 import { failure, TercetError } from '../errors.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
 import type { Log } from '../runtime/log.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
 import { closeCodes, Editor } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
-import { closedPage, collaborateKind, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
+import { closedPage, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
 import { Page } from './page.ts';
 import { watchDocuments } from './watching.ts';
 
@@ -28,6 +30,7 @@ export interface PagesContext {
   readonly peers: () => readonly string[];
   /** The name of the node that leads a database, if it has a leader that is known. */
   readonly leader: (database: string) => string | undefined;
+  readonly inbox: Inbox;
   readonly request: (
     peer: string,
     kind: number,
@@ -54,6 +57,7 @@ export class Pages implements Collaboration {
 
   constructor(context: PagesContext) {
     this.#context = context;
+    context.inbox.answer(messages.liveEditing, (from, bytes) => this.#serve(from, bytes));
     this.#limits = { ...liveLimits, ...context.limits };
     this.#sockets = new WebSocketServer({
       noServer: true,
@@ -79,9 +83,7 @@ export class Pages implements Collaboration {
     });
   }
 
-  /** Answers a frame of another node; undefined for a kind that another part answers. */
-  serve(from: string, kind: number, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> | undefined {
-    if (kind !== collaborateKind) return undefined;
+  #serve(from: string, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const frame = decodeFrame(bytes);
     const { databases } = this.#context;
     const database = databases.has(frame.database) ? databases.get(frame.database) : undefined;
@@ -137,7 +139,7 @@ export class Pages implements Collaboration {
       database,
       id,
       limits: this.#limits,
-      request: (peer, bytes, timeoutMs) => request(peer, collaborateKind, bytes, { timeoutMs }),
+      request: (peer, bytes, timeoutMs) => request(peer, messages.liveEditing.kind, bytes, { timeoutMs }),
       onFailure: (error, failed) => this.#tellOfFailure(error, failed),
       onIdle: (idle) => this.#drop(idle, closeCodes.stopping, 'Nobody was here.'),
     });

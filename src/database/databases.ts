@@ -31,7 +31,6 @@ export interface DatabasesContext {
   readonly random: Random;
   /** The name of this node, for the stamps of revisions that it makes. At most 255 ASCII characters. */
   readonly node: string;
-  readonly routeWrites?: RouteWrites;
   /** Runs functions that decide on writes. */
   readonly judge?: Judge;
   /** Called with the cause when background work fails: a compaction, or deleting the keys of a dropped database. */
@@ -93,11 +92,27 @@ export class Databases {
   #changes: Promise<unknown> = Promise.resolve();
   #sweeping: Promise<void> = Promise.resolve();
   #counting: Promise<void> = Promise.resolve();
+  #routeWrites: RouteWrites | undefined;
   #closed = false;
 
-  /** Use {@link openDatabases}. */
+  /** There are no databases until {@link open}. */
   constructor(context: DatabasesContext) {
     this.#context = context;
+  }
+
+  /** Reads the catalog and continues work that a crash interrupted. The node calls this once. */
+  async open(routeWrites?: RouteWrites): Promise<this> {
+    this.#routeWrites = routeWrites;
+    const { store } = this.#context;
+    for await (const entries of store.scan(catalogRange)) {
+      await eachSideBySide(entries, OPENED_AT_ONCE, ({ key, value }) =>
+        this.load(catalogNameOf(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
+      );
+    }
+    for await (const entries of store.scan(droppedRange, { keysOnly: true })) {
+      for (const { key } of entries) this.sweepLater(droppedNumberOf(key));
+    }
+    return this;
   }
 
   /** @throws TercetError not_found */
@@ -287,9 +302,10 @@ export class Databases {
     await this.#sweeping;
   }
 
-  /** Only {@link openDatabases} and the methods that create databases may call this. */
+  /** Only {@link open} and the methods that create databases may call this. */
   async load(name: string, { number, incarnation, replication }: CatalogRecord): Promise<Database> {
-    const { clock, digest, judge, node, onBackgroundFailure, random, routeWrites, store } = this.#context;
+    const { clock, digest, judge, node, onBackgroundFailure, random, store } = this.#context;
+    const routeWrites = this.#routeWrites;
     // Every member is spelled out, because V8 gives an object with spread members a description of its own in memory.
     const database = await openDatabase({
       store,
@@ -420,19 +436,10 @@ export class Databases {
   }
 }
 
-/** Reads the catalog and continues work that a crash interrupted. */
-export async function openDatabases(context: DatabasesContext): Promise<Databases> {
-  const databases = new Databases(context);
-  const { store } = context;
-  for await (const entries of store.scan(catalogRange)) {
-    await eachSideBySide(entries, OPENED_AT_ONCE, ({ key, value }) =>
-      databases.load(catalogNameOf(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
-    );
-  }
-  for await (const entries of store.scan(droppedRange, { keysOnly: true })) {
-    for (const { key } of entries) databases.sweepLater(droppedNumberOf(key));
-  }
-  return databases;
+export function openDatabases(
+  context: DatabasesContext & { readonly routeWrites?: RouteWrites },
+): Promise<Databases> {
+  return new Databases(context).open(context.routeWrites);
 }
 
 /** Whether the database is `_users` or another one whose documents have rules of their own. */

@@ -64,7 +64,7 @@ export class DocumentRepair {
     return this.#stop.signal.aborted;
   }
 
-  async stop(): Promise<void> {
+  async close(): Promise<void> {
     this.#stop.abort();
     this.#cancelNext();
     await this.#running;

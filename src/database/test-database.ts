@@ -11,8 +11,7 @@ import { systemRandom } from '../runtime/system-random.ts';
 import type { MemoryStore } from '../store/memory-store.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { Database } from './database.ts';
-import type { Databases, RouteWrites } from './databases.ts';
-import { openDatabases } from './databases.ts';
+import { Databases, type RouteWrites } from './databases.ts';
 import type { ChangesBatch, DocumentEdit, EditOutcome, ReplicatedRevision, Replication } from './model.ts';
 import type { Judge } from './validation.ts';
 
@@ -38,9 +37,18 @@ export async function openTestDatabases(
   node = 'n1',
   judge = judgeAtOnce,
 ): Promise<Databases> {
-  return openDatabases({
+  return testDatabases(store, clock, node, judge).open(routeWrites);
+}
+
+/** Databases that are not open yet. */
+export function testDatabases(
+  store: MemoryStore,
+  clock = systemClock,
+  node = 'n1',
+  judge = judgeAtOnce,
+): Databases {
+  return new Databases({
     judge,
-    ...(routeWrites && { routeWrites }),
     store,
     digest: digest128,
     clock,

@@ -7,6 +7,7 @@ import { committedOf } from '../database/leaderless.ts';
 import { type WholeRevision, wholeDocument } from '../database/whole-documents.ts';
 import type { Revision } from '../document/revision.ts';
 import { assert, TercetError } from '../errors.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { pause } from '../runtime/pause.ts';
@@ -32,7 +33,6 @@ import { bytesOf, type Delivery, type DeliveryOutcome } from './delivery.ts';
 import type { Joining } from './joining.ts';
 import { encodeQuestion, toldGrave } from './questions.ts';
 import type { ReplicaCaller } from './replica-caller.ts';
-import { compareKind, questionKind } from './replica-kinds.ts';
 import type { ReplicaSet } from './replica-sets.ts';
 import type { ToldDocument } from './revision-codec.ts';
 
@@ -127,7 +127,9 @@ export class Comparison {
   async #ask(question: Question): Promise<SessionEvent> {
     const bytes = encodeComparison(this.#set.identity, question);
     const { transport } = this.#context;
-    const answered = await transport.request(this.#peer, compareKind, bytes, { timeoutMs: answerMsMax });
+    const answered = await transport.request(this.#peer, messages.replicaCompare.kind, bytes, {
+      timeoutMs: answerMsMax,
+    });
     this.#comparedBytes += bytes.length + answered.length;
     this.#pay(bytes.length + answered.length);
     const { level, indexes } = nodesOf(question);
@@ -139,7 +141,9 @@ export class Comparison {
     const { identity } = this.#set;
     const question = encodeQuestion({ op: 'bury', identity, graves: graves.map(toldGrave) });
     this.#pay(question.length);
-    await this.#context.transport.request(this.#peer, questionKind, question, { timeoutMs: answerMsMax });
+    await this.#context.transport.request(this.#peer, messages.replicaQuestion.kind, question, {
+      timeoutMs: answerMsMax,
+    });
   }
 
   async #fetch(documents: readonly NamedRevisions[]): Promise<void> {

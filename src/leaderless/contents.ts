@@ -9,12 +9,12 @@
 import type { Database } from '../database/database.ts';
 import { TercetError } from '../errors.ts';
 import { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
-import { contentKind } from './replica-kinds.ts';
 
 const chunkMsMax = 10_000;
 /** Most bytes on their way to one receiver for one write. */
@@ -64,13 +64,17 @@ export class ContentSender {
       const bytes = database.blobs.chunk(chunkSet, index);
       const frame = new ByteWriter(16 + 3 * (identity.length + chunkSet.length) + bytes.length);
       frame.u8(chunkPart).utf8(identity).utf8(chunkSet).u32(index).bytes(bytes);
-      await this.#transport.request(to, contentKind, frame.written(), { timeoutMs: chunkMsMax });
+      await this.#transport.request(to, messages.replicaContent.kind, frame.written(), {
+        timeoutMs: chunkMsMax,
+      });
     }
     const texts = [identity, chunkSet, blob, digest];
     const end = new ByteWriter(24 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
     end.u8(endPart);
     for (const text of texts) end.utf8(text);
-    await this.#transport.request(to, contentKind, end.f64(length).written(), { timeoutMs: chunkMsMax });
+    await this.#transport.request(to, messages.replicaContent.kind, end.f64(length).written(), {
+      timeoutMs: chunkMsMax,
+    });
   }
 }
 

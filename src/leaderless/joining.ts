@@ -5,6 +5,7 @@ import { committedOf } from '../database/leaderless.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
 import type { Revision } from '../document/revision.ts';
 import { TercetError } from '../errors.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
@@ -14,7 +15,6 @@ import { graveOf, tombstonesGraph } from './core/graves.ts';
 import { idDigestOf } from './core/hash-buckets.ts';
 import { encodeQuestion, toldGrave } from './questions.ts';
 import type { ReplicaCaller } from './replica-caller.ts';
-import { questionKind } from './replica-kinds.ts';
 import type { ReplicaSet } from './replica-sets.ts';
 import type { ToldDocument } from './revision-codec.ts';
 
@@ -68,7 +68,9 @@ export class Joining {
     if (blobs.length === 0) return;
     const question = encodeQuestion({ op: 'contents', identity, blobs });
     try {
-      await this.#options.transport.request(from, questionKind, question, { timeoutMs: contentsMsMax });
+      await this.#options.transport.request(from, messages.replicaQuestion.kind, question, {
+        timeoutMs: contentsMsMax,
+      });
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       this.#options.log.warn({ err: error, from }, 'contents of attachments cannot be had from a replica');
@@ -90,7 +92,7 @@ export class Joining {
     try {
       if (to === self) return (await database.leaderless?.bury([grave])) === 0;
       const question = encodeQuestion({ op: 'bury', identity, graves: [toldGrave(grave)] });
-      await transport.request(to, questionKind, question, { timeoutMs: buryMsMax });
+      await transport.request(to, messages.replicaQuestion.kind, question, { timeoutMs: buryMsMax });
       return true;
     } catch (error) {
       if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;

@@ -4,10 +4,10 @@
  * because of it.
  */
 
+import { messages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { type DetectorOptions, FailureDetector, type PeerVerdict } from './core/failure-detector.ts';
-import { heartbeatKind } from './replica-kinds.ts';
 
 export interface LivenessOptions {
   readonly peers: () => readonly string[];
@@ -117,7 +117,7 @@ export class Liveness {
 
   #beat(): void {
     const { clock, detector, peers, transport } = this.#options;
-    for (const peer of peers()) transport.send(peer, heartbeatKind, nothing, 'any');
+    for (const peer of peers()) transport.send(peer, messages.replicaHeartbeat.kind, nothing, 'any');
     this.#judge();
     this.#cancelBeat = clock.after(detector.heartbeatMs, () => this.#beat());
   }

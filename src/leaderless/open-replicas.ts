@@ -5,9 +5,11 @@
  */
 
 import type { Databases } from '../database/databases.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
+import type { Part } from '../runtime/parts.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { Store } from '../store/store.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy.ts';
@@ -26,7 +28,6 @@ import { membersOnly } from './members-only.ts';
 import { PeerDesk } from './peer-desk.ts';
 import { Rejoining } from './rejoining.ts';
 import { ReplicaCaller } from './replica-caller.ts';
-import { heartbeatKind } from './replica-kinds.ts';
 import { ReplicaServer } from './replica-server.ts';
 import type { ReplicaSets } from './replica-sets.ts';
 import { standingHere } from './replica-status.ts';
@@ -66,6 +67,7 @@ export interface OpenReplicasOptions {
   readonly self: string;
   readonly peers: () => readonly string[];
   readonly transport: Pick<PeerTransport, 'send' | 'request' | 'linkState'>;
+  readonly inbox: Inbox;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -75,23 +77,10 @@ export interface OpenReplicasOptions {
   readonly settings?: Partial<ReplicasSettings>;
 }
 
-export interface OpenReplicas {
-  /** For the transport's handlers. Undefined: another part of the program handles this kind. */
-  serve(from: string, kind: number, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> | undefined;
-  /** False: another part of the program handles this kind. */
-  receive(from: string, kind: number): boolean;
-  close(): Promise<void>;
-}
-
-/** For a node without peers. */
-export const nowhere: OpenReplicasOptions['transport'] = {
-  send: () => 'link_down',
-  request: () =>
-    Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
-  linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
-};
-
-export async function openReplicas(replicas: Replicas, options: OpenReplicasOptions): Promise<OpenReplicas> {
+export async function openReplicas(
+  replicas: Replicas,
+  options: OpenReplicasOptions,
+): Promise<Required<Omit<Part, 'handOver'>>> {
   const closing = closingClock(options.clock);
   const parts = await openParts(replicas, { ...options, clock: closing.clock });
   const { antiEntropy, contents, handoff, liveness, rejoining } = parts;
@@ -109,15 +98,11 @@ export async function openReplicas(replicas: Replicas, options: OpenReplicasOpti
     standing: (identity) => standingHere(sets.byIdentity(identity), { rejoining, members: sets.members() }),
   });
   replicas.begin(parts);
-  liveness.start();
-  handoff.start();
-  antiEntropy.start();
-  rejoining.start();
+  desk.listen(options.inbox);
+  options.inbox.hear(messages.replicaHeartbeat, (from) => liveness.heard(from));
   return {
-    serve: (from, kind, bytes) => desk.serve(from, kind, bytes),
-    receive(from, kind) {
-      if (kind === heartbeatKind) liveness.heard(from);
-      return kind === heartbeatKind;
+    start() {
+      for (const part of [liveness, handoff, antiEntropy, rejoining]) part.start();
     },
     async close() {
       liveness.stop();

@@ -3,6 +3,8 @@
 import type { Database } from '../database/database.ts';
 import { purgeInTurn } from '../database/local-writes.ts';
 import { TercetError } from '../errors.ts';
+import type { Answering, Inbox, PeerRequest } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import { answerComparison } from './comparison.ts';
 import { decodeComparison, encodeComparisonAnswer } from './comparison-codec.ts';
@@ -16,17 +18,6 @@ import {
   type Question,
   type ToldStanding,
 } from './questions.ts';
-import {
-  compareKind,
-  contentKind,
-  digestsKind,
-  documentsKind,
-  insertKind,
-  partKind,
-  questionKind,
-  readKind,
-  replicaKinds,
-} from './replica-kinds.ts';
 import type { ReplicaServer } from './replica-server.ts';
 import type { ReplicaSets } from './replica-sets.ts';
 
@@ -45,30 +36,26 @@ export class PeerDesk {
     this.#context = context;
   }
 
-  /** Undefined: another part of the program handles this kind. @throws GarbageError, PeerRefusal */
-  serve(from: string, kind: number, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> | undefined {
+  listen(inbox: Inbox): void {
     const { server, sets } = this.#context;
-    if (replicaKinds.has(kind)) mustBeMember(from, (node) => sets.isMember(node));
-    switch (kind) {
-      case insertKind:
-        return server.insert(from, bytes);
-      case digestsKind:
-        return server.digests(from, bytes);
-      case documentsKind:
-        return server.documents(bytes);
-      case readKind:
-        return server.read(from, bytes);
-      case partKind:
-        return server.part(from, bytes);
-      case contentKind:
-        return takeContent(bytes, (identity) => sets.databaseOf(identity));
-      case compareKind:
-        return this.#compare(bytes);
-      case questionKind:
-        return this.#answer(from, decodeQuestion(bytes)).then(encodeAnswer);
-      default:
-        return undefined;
-    }
+    const isMember = (node: string) => sets.isMember(node);
+    const answer = (message: PeerRequest, handler: Answering) =>
+      inbox.answer(message, (from, bytes) => {
+        mustBeMember(from, isMember);
+        return handler(from, bytes);
+      });
+    answer(messages.replicaInsert, (from, bytes) => server.insert(from, bytes));
+    answer(messages.replicaDigests, (from, bytes) => server.digests(from, bytes));
+    answer(messages.replicaDocuments, (_, bytes) => server.documents(bytes));
+    answer(messages.replicaRead, (from, bytes) => server.read(from, bytes));
+    answer(messages.replicaPart, (from, bytes) => server.part(from, bytes));
+    answer(messages.replicaContent, (_, bytes) =>
+      takeContent(bytes, (identity) => sets.databaseOf(identity)),
+    );
+    answer(messages.replicaCompare, (_, bytes) => this.#compare(bytes));
+    answer(messages.replicaQuestion, (from, bytes) =>
+      this.#answer(from, decodeQuestion(bytes)).then(encodeAnswer),
+    );
   }
 
   async #compare(bytes: Uint8Array): Promise<Uint8Array> {

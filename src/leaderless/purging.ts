@@ -6,11 +6,11 @@
 import type { PurgeOutcome } from '../database/model.ts';
 import type { Revision } from '../document/revision.ts';
 import { failure } from '../errors.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Liveness } from './liveness.ts';
 import { decodeAnswer, encodeQuestion } from './questions.ts';
-import { questionKind } from './replica-kinds.ts';
 
 export interface Purging {
   readonly identity: string;
@@ -55,7 +55,9 @@ async function purgeOn(
 ): Promise<PurgeOutcome | undefined> {
   const question = encodeQuestion({ op: 'purge', identity, request: [...request] });
   try {
-    const bytes = await transport.request(node, questionKind, question, { timeoutMs: answerMsMax });
+    const bytes = await transport.request(node, messages.replicaQuestion.kind, question, {
+      timeoutMs: answerMsMax,
+    });
     const answer = decodeAnswer(bytes);
     return answer.kind === 'purged' ? new Map(answer.purged as [string, Revision[]][]) : undefined;
   } catch (error) {

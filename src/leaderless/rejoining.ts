@@ -5,6 +5,7 @@
  */
 
 import { TercetError } from '../errors.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
@@ -14,7 +15,6 @@ import type { AntiEntropy } from './anti-entropy.ts';
 import { type AskedOwner, Filling, mayFill, peersToRejoin } from './core/rejoining.ts';
 import type { Liveness } from './liveness.ts';
 import { decodeAnswer, encodeQuestion, type ToldStanding } from './questions.ts';
-import { questionKind } from './replica-kinds.ts';
 import type { ReplicaSet, ReplicaSets } from './replica-sets.ts';
 
 export interface RejoiningOptions {
@@ -147,6 +147,8 @@ export async function askStanding(
   }: Readonly<Record<'identity' | 'peer', string>> & { readonly timeoutMs: number },
 ): Promise<ToldStanding | undefined> {
   const question = encodeQuestion({ op: 'standing', identity });
-  const answer = decodeAnswer(await transport.request(peer, questionKind, question, { timeoutMs }));
+  const answer = decodeAnswer(
+    await transport.request(peer, messages.replicaQuestion.kind, question, { timeoutMs }),
+  );
   return answer.kind === 'standing' ? answer : undefined;
 }

@@ -3,6 +3,7 @@
  * fit into one frame go in several, one after the other.
  */
 
+import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import {
@@ -17,7 +18,6 @@ import { CallBatches, type Reply } from './call-batches.ts';
 import { batchBytesMax, batchLength } from './core/batches.ts';
 import { bytesOf } from './delivery.ts';
 import { decodePart, encodePartQuestion, gatherParts } from './document-parts.ts';
-import { digestsKind, documentsKind, insertKind, partKind, readKind } from './replica-kinds.ts';
 import {
   decodeDocuments,
   encodeInserts,
@@ -57,14 +57,16 @@ export class ReplicaCaller {
       // One turn of a database makes all its questions in one callback, so waiting longer would gather nothing more.
       gather: 'callback',
       bytesOf: ({ revision }) => revisionBytes + revision.body.length,
-      send: async (peer, items) => decodeVerdicts(await request(peer, insertKind, encodeInserts(items))),
+      send: async (peer, items) =>
+        decodeVerdicts(await request(peer, messages.replicaInsert.kind, encodeInserts(items))),
     });
     this.#digests = new CallBatches({
       ...rest,
       gather: 'turn',
       framesMax: digestFramesMax,
       bytesOf: () => revisionBytes,
-      send: async (peer, names) => decodeDigests(await request(peer, digestsKind, encodeNames(names))),
+      send: async (peer, names) =>
+        decodeDigests(await request(peer, messages.replicaDigests.kind, encodeNames(names))),
     });
     const documents = (kind: number) =>
       new CallBatches<DocumentName, SentDocument>({
@@ -73,8 +75,8 @@ export class ReplicaCaller {
         bytesOf: () => revisionBytes,
         send: async (peer, names) => decodeDocuments(await request(peer, kind, encodeNames(names))),
       });
-    this.#documents = documents(documentsKind);
-    this.#reads = documents(readKind);
+    this.#documents = documents(messages.replicaDocuments.kind);
+    this.#reads = documents(messages.replicaRead.kind);
   }
 
   /** Sends revisions to be joined. The verdict `kept` means that the revision is durable there. */
@@ -112,7 +114,7 @@ export class ReplicaCaller {
     const { id, identity } = names[at]!;
     const parts = gatherParts(async (known) => {
       const question = encodePartQuestion({ identity, id, isRead, known });
-      return decodePart(await this.#request(peer, partKind, question));
+      return decodePart(await this.#request(peer, messages.replicaPart.kind, question));
     });
     parts.then(
       (gathered) => {

@@ -2,7 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import { type Databases, openDatabases } from '../database/databases.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { Inbox } from '../peers/inbox.ts';
 import type { PeerLimits } from '../peers/peer-limits.ts';
 import { closeTestNodes, link, startNode, type TestNode, untilUp } from '../peers/test-peers.ts';
 import { digest128 } from '../runtime/digest.ts';
@@ -13,7 +13,7 @@ import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
 import { hintLimitsDefault } from './core/hints.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
 import { settingsFrom } from './core/presets.ts';
-import { type OpenReplicas, openReplicas } from './open-replicas.ts';
+import { openReplicas } from './open-replicas.ts';
 import { Replicas } from './replicas.ts';
 
 export interface ReplicaNode {
@@ -86,15 +86,11 @@ export async function startReplica(
     store = createMemoryStore(),
   }: StartOptions,
 ): Promise<ReplicaNode> {
-  let opened: OpenReplicas | undefined;
+  const inbox = new Inbox(name);
   const defects: unknown[] = [];
   const node = await startNode(name, {
-    onMessage: (from, kind) => opened?.receive(from, kind),
-    onRequest: (from, kind, bytes) => {
-      const answer = opened?.serve(from, kind, bytes);
-      if (answer === undefined) throw new PeerRefusal('not now');
-      return answer;
-    },
+    onMessage: inbox.onMessage,
+    onRequest: inbox.onRequest,
     onDefect: (error) => defects.push(error),
     limits,
   });
@@ -116,7 +112,8 @@ export async function startReplica(
     routeWrites: (...opening) => replicas.routeWrites(...opening) ?? opening[2],
     onBackgroundFailure: (_, cause) => defects.push(cause),
   });
-  opened = await openReplicas(replicas, {
+  const opened = await openReplicas(replicas, {
+    inbox,
     databases,
     store,
     clock,
@@ -128,12 +125,12 @@ export async function startReplica(
     onDefect: (error) => defects.push(error),
     settings: { hints: { ...hintLimitsDefault, backOffMsMin: 20, backOffMsMax: 100 }, rejoinMs: 50 },
   });
+  await opened.start();
   if (!databases.has('carts')) {
     const owners = names.slice(0, settings.n).map((node) => ({ node, disk: firstDisk }));
     const replication = { ...inLog, strategy: 'leaderless', settings, owners } as const;
     await databases.create('carts', { incarnation: systemRandom.hex(8), replication });
   }
-  const closing = opened;
   const started: Running = {
     name,
     store,
@@ -144,7 +141,7 @@ export async function startReplica(
     database: databases.get('carts'),
     async close() {
       running.delete(name);
-      await closing.close();
+      await opened.close();
       await node.close();
       await databases.close();
     },

@@ -9,6 +9,7 @@
 
 import type { Databases } from '../database/databases.ts';
 import type { Log } from '../runtime/log.ts';
+import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { databaseNumberOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';
@@ -27,6 +28,11 @@ export interface DamageRepairContext {
 }
 
 const lookMs = 1_000;
+
+/** Waits longer than a repair takes to see what is damaged. A repair that has begun by then holds entries up until it ends. */
+export function repairBegun(clock: Clock): Promise<void> {
+  return pause(clock, 3 * lookMs);
+}
 
 export class DamageRepair {
   readonly #context: DamageRepairContext;

@@ -1,7 +1,6 @@
 /** The multi-leader databases of a node. It writes into its own replicas, and peers copy them. */
 
 import type { Database } from '../database/database.ts';
-import type { RouteWrites } from '../database/databases.ts';
 import type { CopySource } from '../database/mending.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { classify, type WantedRevisions } from './endpoint.ts';
@@ -12,19 +11,16 @@ import { pullFrom } from './peer-links.ts';
 const fetchMsMax = 10_000;
 
 export interface MultiLeaderContext extends PeerCopiesOptions {
-  readonly routeWrites: RouteWrites;
   readonly isInTouch: (peer: string) => boolean;
   /** Copies everything that other nodes have now. Returns the nodes from which changes may be missing. */
   readonly copyAll: () => Promise<readonly string[]>;
 }
 
 export class MultiLeader implements Strategy {
-  readonly routeWrites: RouteWrites;
   readonly #context: MultiLeaderContext;
 
   constructor(context: MultiLeaderContext) {
     this.#context = context;
-    this.routeWrites = context.routeWrites;
   }
 
   readonly copies: CopySource = (...asked) => copiesFromPeers(this.#context, ...asked);

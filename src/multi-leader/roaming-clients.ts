@@ -16,6 +16,8 @@
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { keepLaterLocal, type LocalDocument } from '../database/local-documents.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -26,13 +28,12 @@ import type { WantedRevisions } from './endpoint.ts';
 import { missingHere } from './multi-leader.ts';
 import type { LinkedPeer } from './peer-links.ts';
 
-/** The kind of these frames; see peers/peer-frames.ts. */
-const checkpointKind = 64;
 /** Longer than any healthy node of a region needs, and short enough for a client that waits. */
 const answerMsMax = 500;
 
 export interface PeersOfClientsOptions {
   readonly databases: Databases;
+  readonly inbox: Inbox;
   readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
   readonly peers: () => readonly LinkedPeer[];
   readonly strategies: Strategies;
@@ -60,6 +61,7 @@ export class PeersOfClients implements RoamingClients {
 
   constructor(options: PeersOfClientsOptions) {
     this.#options = options;
+    options.inbox.answer(messages.checkpoint, (_, bytes) => this.#serve(decode(bytes)));
   }
 
   async fetchMissing(database: Database, wanted: WantedRevisions): Promise<void> {
@@ -92,11 +94,6 @@ export class PeersOfClients implements RoamingClients {
     if (identity !== undefined) await this.#askOne(peer, { identity, caughtUp: sequence });
   }
 
-  /** Answers a frame of a peer; undefined for other kinds of frames. @throws GarbageError */
-  serve(kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    return kind === checkpointKind ? this.#serve(decode(bytes)) : undefined;
-  }
-
   async #serve({ caughtUp, id, identity, version }: Message): Promise<Uint8Array> {
     const { databases } = this.#options;
     const name = databases.nameOf(identity) ?? identity;
@@ -124,7 +121,7 @@ export class PeersOfClients implements RoamingClients {
     const { transport } = this.#options;
     try {
       return decode(
-        await transport.request(peer, checkpointKind, encode(message), { timeoutMs: answerMsMax }),
+        await transport.request(peer, messages.checkpoint.kind, encode(message), { timeoutMs: answerMsMax }),
       );
     } catch (error) {
       if (error instanceof PeerRequestError) return undefined;

@@ -65,6 +65,8 @@ export interface PeerTransportOptions {
 }
 
 export interface PeerTransport {
+  /** False for {@link noPeers}. */
+  readonly takesPeers: boolean;
   /** Starts to dial. Call it once this node listens itself. */
   start(): void;
   /** For the HTTP server: takes over a connection that asks for a stream between nodes. */
@@ -85,6 +87,20 @@ export interface PeerTransport {
   /** Gives queued frames a moment to leave. Resolves when no socket or timer is left. */
   close(): Promise<void>;
 }
+
+/** The transport of a node that has no secret to share: it reaches no peer, and no peer reaches it. */
+export const noPeers: PeerTransport = {
+  takesPeers: false,
+  start() {},
+  accept: (_request, socket) => socket.destroy(),
+  addPeer() {},
+  removePeer: async () => {},
+  send: () => 'link_down',
+  request: () =>
+    Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
+  linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
+  close: async () => {},
+};
 
 const processBytes = 8;
 
@@ -125,6 +141,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
   }
   for (const peer of options.peers) addPeer(peer);
   return {
+    takesPeers: true,
     start() {
       isStarted = true;
       for (const link of links.values()) link.wake();

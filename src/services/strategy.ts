@@ -10,8 +10,6 @@ import type { Writes } from '../database/writes.ts';
 import type { StrategyName } from '../strategies.ts';
 
 export interface Strategy {
-  /** Where the writes of a database go. Undefined: directly into the store. */
-  readonly routeWrites: (...opened: Parameters<RouteWrites>) => Writes | undefined;
   /**
    * Gets documents that this node's disk damaged from other replicas. Undefined: the strategy restores the whole
    * database.
@@ -24,5 +22,10 @@ export interface Strategy {
   /** Fetches all writes that any node acknowledged before the call. Returns descriptions of data that may be missing. */
   catchUp(databases: readonly string[]): Promise<readonly string[]>;
 }
+
+/** Where the writes of each strategy's databases go. Undefined: directly into the store. */
+export type WriteRoutes = Readonly<
+  Record<StrategyName, (...opened: Parameters<RouteWrites>) => Writes | undefined>
+>;
 
 export type Strategies = Readonly<Record<StrategyName, Strategy>>;

@@ -4,17 +4,17 @@
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import type { ContentParts, LoggedContent } from '../cluster/open-cluster.ts';
+import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
 import { leaderWaitMs } from '../config.ts';
 import { isSystemDatabase, type RouteWrites } from '../database/databases.ts';
 import { type CopySource, noCopies } from '../database/mending.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import type { WriteOptions, Writes } from '../database/writes.ts';
 import { failure, TercetError } from '../errors.ts';
-import { ForwardedEdits, type ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
+import type { LogContext, UsedLog } from '../log/replicated-log.ts';
 import { LoggedWrites } from '../log/writes/logged-writes.ts';
+import { messages } from '../peers/messages.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
-import type { Clock } from '../runtime/ports.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { isLogged } from '../strategies.ts';
 import { bringBack } from './recovery/bringing-back.ts';
@@ -28,26 +28,16 @@ import {
   type LateAnswer,
 } from './recovery/recovery-codec.ts';
 
-/**
- * Kind of the request that brings late writes of a deposed leader to the present one. Kind 32 was an earlier form, which no node
- * answers any more: it did not say enough to tell databases apart.
- */
-export const RECOVERED_KIND = 36;
 const recoveryPatience = { timeoutMs: 15_000 };
-/**
- * Kind of the request that brings edits of a follower to the leader. Kind 34 was an earlier form, which no node answers any more.
- */
-const EDIT_KIND = 35;
 
-export interface SingleLeaderContext {
+export interface SingleLeaderContext
+  extends Pick<LogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
   readonly cluster: Cluster;
-  readonly clock: Clock;
-  readonly requireWriter: ForwardedEditsContext['requireWriter'];
+  readonly replicated: UsedLog;
 }
 
 export class SingleLeader implements Strategy {
   readonly #context: SingleLeaderContext;
-  #forwarded: ForwardedEdits | undefined;
 
   constructor(context: SingleLeaderContext) {
     this.#context = context;
@@ -57,12 +47,10 @@ export class SingleLeader implements Strategy {
   readonly routeWrites = (...[database, replication, local]: Parameters<RouteWrites>): Writes | undefined => {
     if (!isLogged(replication)) return undefined;
     const { reference } = replication;
-    const { cluster } = this.#context;
+    const { cluster, replicated } = this.#context;
     const ack = () => cluster.ackSettings(database.name);
-    const forward = async (edits: readonly DocumentEdit[], options: WriteOptions) => {
-      if (this.#forwarded === undefined) throw failure('not_leader');
-      return this.#forwarded.forward({ name: database.name, reference, settings: ack(), edits }, options);
-    };
+    const forward = async (edits: readonly DocumentEdit[], options: WriteOptions) =>
+      replicated.forward({ name: database.name, reference, settings: ack(), edits }, options);
     const tellsApplied = isSystemDatabase(database.name);
     return new LoggedWrites({ database, reference, ack, log: cluster.log, forward, local, tellsApplied });
   };
@@ -85,42 +73,23 @@ export class SingleLeader implements Strategy {
     }
   }
 
-  /** Opens the content of these databases in the node's group: see {@link LoggedContent}. */
-  readonly openContent = (parts: ContentParts): LoggedContent => {
-    const { catalog, databases, group, log, onDefect, request, store } = parts;
-    const { clock, cluster, requireWriter } = this.#context;
+  readonly openRecovery: OpenClusterOptions['openRecovery'] = (catalog) => {
+    const { cluster, databases, inbox, log, replicated, store, transport } = this.#context;
     const arrivals = new RecoveredArrivals({ catalog, databases, log: cluster.log });
     async function ask(late: Late): Promise<LateAnswer> {
       const place = await cluster.leader(leaderWaitMs);
       if (place.kind === 'none' || place.kind === 'removed') throw failure('no_leader');
       if (place.kind === 'here') return arrivals.take(late);
-      return decodeLateAnswer(await request(place.name, RECOVERED_KIND, encodeLate(late), recoveryPatience));
+      return decodeLateAnswer(
+        await transport.request(place.name, messages.lateWrites.kind, encodeLate(late), recoveryPatience),
+      );
     }
-
-    return {
-      begin: () => {
-        this.#forwarded = new ForwardedEdits({
-          clock,
-          databases: () => databases,
-          requireWriter,
-          onDefect,
-          request: (peer, bytes, timeoutMs) => request(peer, EDIT_KIND, bytes, { timeoutMs }),
-          leader: () => group().standing().leader,
-          requireLeading: () => cluster.log.requireLeading(),
-          onLeaderChange: (listener) => cluster.onLeaderChange(listener),
-        });
-      },
-      serve: (kind, bytes) => {
-        if (kind === EDIT_KIND) return this.#forwarded?.serve(bytes);
-        return kind === RECOVERED_KIND ? serveRecovery(arrivals, bytes) : undefined;
-      },
-      onRecovered: (entries, epoch) =>
-        bringBack({ catalog, databases, store, log, ask }, entries, {
-          epoch,
-          lineage: group().status().lineage,
-        }),
-      close: () => this.#forwarded?.close(),
-    };
+    inbox.answer(messages.lateWrites, (_, bytes) => serveRecovery(arrivals, bytes));
+    return async (entries, epoch) =>
+      bringBack({ catalog, databases, store, log, ask }, entries, {
+        epoch,
+        lineage: replicated.group.status().lineage,
+      });
   };
 }
 

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Pages, type PagesContext } from '../../src/collaborate/pages.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -25,6 +26,7 @@ afterEach(async () => {
 
 function openPages(databases: Databases, changes: Partial<PagesContext> = {}): Pages {
   const pages = new Pages({
+    inbox: new Inbox('n1'),
     node: 'n1',
     databases,
     clock: systemClock,

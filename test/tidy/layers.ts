@@ -6,7 +6,7 @@
 export const everywhere: readonly string[] = ['src/errors.ts', 'src/config.ts', 'src/strategies.ts'];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */
-export const wiring: readonly string[] = ['src/main.ts', 'src/node.ts', 'src/cli/'];
+export const wiring: readonly string[] = ['src/main.ts', 'src/node.ts', 'src/wiring/', 'src/cli/'];
 
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   document: [],
@@ -32,16 +32,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/group/raft',
     'log/group',
   ],
-  log: [
-    'replication',
-    'runtime',
-    'store',
-    'database',
-    'services',
-    'log/group/raft',
-    'log/group',
-    'log/catalog',
-  ],
   'log/state-transfer': [
     'runtime',
     'store',
@@ -52,6 +42,19 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/catalog',
   ],
   'log/writes': ['document', 'runtime', 'database', 'peers', 'log/group/raft', 'log/group', 'log/catalog'],
+  log: [
+    'replication',
+    'runtime',
+    'store',
+    'database',
+    'services',
+    'peers',
+    'log/group/raft',
+    'log/group',
+    'log/catalog',
+    'log/state-transfer',
+    'log/writes',
+  ],
   cluster: [
     'replication',
     'leaderless/core',
@@ -63,9 +66,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/group/raft',
     'log/group',
     'log/catalog',
-    'log',
     'log/state-transfer',
     'log/writes',
+    'log',
   ],
   functions: ['document', 'runtime', 'database', 'services'],
   query: ['document'],
@@ -159,9 +162,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/group/raft',
     'log/group',
     'log/catalog',
-    'log',
     'log/state-transfer',
     'log/writes',
+    'log',
     'cluster',
     'multi-leader/core',
     'multi-leader',
@@ -177,11 +180,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/writes',
   ],
   'single-leader': [
-    'runtime',
     'database',
     'services',
     'peers',
     'log/writes',
+    'log',
     'cluster',
     'single-leader/recovery',
   ],

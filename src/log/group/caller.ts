@@ -1,5 +1,6 @@
 /** Asks other nodes of the cluster, and answers them. Questions about the whole group go to its leader. */
 
+import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { pause } from '../../runtime/pause.ts';
@@ -14,7 +15,6 @@ import {
 } from './calls.ts';
 import type { GroupHome } from './home.ts';
 import { nextJoiningStep } from './joining.ts';
-import { callKind } from './kinds.ts';
 import type { MembershipOutcome } from './raft/events.ts';
 import { lastPosition } from './raft/log.ts';
 import type { MembershipChange } from './raft/membership.ts';
@@ -88,9 +88,14 @@ export class GroupCaller {
 
   async #ask(peer: string, call: GroupCall, timeoutMs: number): Promise<CallAnswer | undefined> {
     try {
-      const bytes = await this.#home.options.transport.request(peer, callKind, encodeCall(call), {
-        timeoutMs,
-      });
+      const bytes = await this.#home.options.transport.request(
+        peer,
+        messages.groupCall.kind,
+        encodeCall(call),
+        {
+          timeoutMs,
+        },
+      );
       return decodeAnswer(bytes);
     } catch (error) {
       if (error instanceof PeerRefusal) return undefined;

@@ -15,6 +15,7 @@
  * 3. A listener hears of a change after `status` shows it.
  */
 
+import { messages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import type { Log } from '../../runtime/log.ts';
@@ -29,7 +30,6 @@ import {
 import { GroupCaller } from './caller.ts';
 import { decodeLetter } from './codec.ts';
 import { GroupHome } from './home.ts';
-import { callKind, letterKind, truncateKind } from './kinds.ts';
 import type { AckRule, Receipt } from './raft/ack-policy.ts';
 import {
   asIndex,
@@ -381,10 +381,10 @@ class NodeGroup implements Group {
 
   receive(from: string, kind: number, bytes: Uint8Array): void {
     const { id, options, replica } = this.#home;
-    if (kind === letterKind) {
+    if (kind === messages.groupLetter.kind) {
       const letter = decodeLetter(alone(bytes), { fromName: from, toName: options.self });
       if (letter.to === id) replica?.receive(letter.from, letter.message);
-    } else if (kind === truncateKind) {
+    } else if (kind === messages.groupTruncate.kind) {
       const through = Math.min(decodeThrough(bytes), replica?.appliedIndex ?? 0);
       if (this.standing().leader === from)
         replica?.request({ kind: 'truncate_prefix', through: asIndex(through) });
@@ -397,7 +397,7 @@ class NodeGroup implements Group {
   }
 
   serve(_from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    return kind === callKind ? this.#caller.serve(bytes) : undefined;
+    return kind === messages.groupCall.kind ? this.#caller.serve(bytes) : undefined;
   }
 
   close(): Promise<void> {

@@ -7,13 +7,14 @@
  */
 
 import { failure } from '../../errors.ts';
+import { messages } from '../../peers/messages.ts';
 import { later } from '../../replication/position.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { encodeLetter } from './codec.ts';
 import { GroupDesk } from './desk.ts';
 import { type GroupPart, type GroupRecord, readGroup, writeGroup, writeRecord } from './founding.ts';
 import type { GroupOptions, GroupStatus } from './group.ts';
-import { clusterGroup, letterKind } from './kinds.ts';
+import { clusterGroup } from './kinds.ts';
 import { LagClock } from './lag.ts';
 import { diskDigits, nameOf, nodeIdOf } from './node-id.ts';
 import { asIndex, asTerm, type LogPosition } from './raft/entry.ts';
@@ -311,7 +312,7 @@ export class GroupHome {
     // An append that arrived before its predecessor would be refused, so appends keep their order. Other messages need not wait
     // for long appends.
     const order = message.kind === 'append_request' ? 'kept' : 'any';
-    this.options.transport.send(nameOf(to), letterKind, letter, order);
+    this.options.transport.send(nameOf(to), messages.groupLetter.kind, letter, order);
   }
 
   #applied(): void {

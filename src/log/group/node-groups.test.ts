@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { afterEach, expect, test } from 'vitest';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { Inbox } from '../../peers/inbox.ts';
 import { closeTestNodes, link, startNode, type TestNode, until } from '../../peers/test-peers.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
@@ -40,15 +40,9 @@ afterEach(async () => {
 });
 
 async function startHost(name: string): Promise<Host> {
-  const node = await startNode(name, {
-    onMessage: (from, kind, bytes) => groups.receive(from, kind, bytes),
-    onRequest: (from, kind, bytes) => {
-      const answer = groups.serve(from, kind, bytes);
-      if (answer === undefined) throw new PeerRefusal('not here');
-      return answer;
-    },
-  });
-  const groups = new NodeGroups(node.transport);
+  const inbox = new Inbox(name);
+  const node = await startNode(name, inbox);
+  const groups = new NodeGroups(node.transport, inbox);
   const host = { name, uuid: randomUUID(), store: createMemoryStore(), node, groups, open: new Set<Group>() };
   for (const other of hosts) link(other.node, node);
   hosts.add(host);
@@ -130,5 +124,5 @@ test('a group that a node has no part in is not answered there', async () => {
   await join(n2, 3, ['n2']);
   await until(() => expect(n1.node.transport.linkState('n2').kind).toBe('up'));
   const asked = n1.groups.transportOf(2).request('n2', 17, Buffer.from('{}'), { timeoutMs: 2_000 });
-  await expect(asked).rejects.toThrow('not here');
+  await expect(asked).rejects.toThrow('does not know requests of kind 19');
 });

@@ -11,11 +11,13 @@
  *     u32 group │ u8 kind │ the frame's own content
  */
 
+import type { Inbox } from '../../peers/inbox.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { messages } from '../../peers/messages.ts';
 import { type MessageBytes, piecesOf } from '../../peers/peer-frames.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Group, GroupOptions } from './group.ts';
-import { clusterGroup, numberedKind } from './kinds.ts';
+import { clusterGroup } from './kinds.ts';
 
 const headBytes = 5;
 
@@ -23,8 +25,21 @@ export class NodeGroups {
   readonly #transport: Pick<PeerTransport, 'send' | 'request'>;
   readonly #groups = new Map<number, Pick<Group, 'receive' | 'serve'>>();
 
-  constructor(transport: Pick<PeerTransport, 'send' | 'request'>) {
+  constructor(transport: Pick<PeerTransport, 'send' | 'request'>, inbox: Inbox) {
     this.#transport = transport;
+    // Frames of a group that this node has no part in are dropped, or refused.
+    for (const notice of [messages.groupLetter, messages.groupTruncate, messages.numberedNotice]) {
+      inbox.hear(notice, (from, bytes) => {
+        const { group, kind, said } = addressed(notice.kind, bytes);
+        this.#groups.get(group)?.receive(from, kind, said);
+      });
+    }
+    for (const request of [messages.groupCall, messages.numberedCall]) {
+      inbox.answer(request, (from, bytes) => {
+        const { group, kind, said } = addressed(request.kind, bytes);
+        return this.#groups.get(group)?.serve(from, kind, said);
+      });
+    }
   }
 
   /** The transport from a group's member here to its members on other nodes: for {@link GroupOptions.transport}. */
@@ -32,9 +47,9 @@ export class NodeGroups {
     if (group === clusterGroup) return this.#transport;
     return {
       send: (peer, kind, bytes, order) =>
-        this.#transport.send(peer, numberedKind, wrapped(group, kind, bytes), order),
+        this.#transport.send(peer, messages.numberedNotice.kind, wrapped(group, kind, bytes), order),
       request: (peer, kind, bytes, options) =>
-        this.#transport.request(peer, numberedKind, wrapped(group, kind, bytes), options),
+        this.#transport.request(peer, messages.numberedCall.kind, wrapped(group, kind, bytes), options),
     };
   }
 
@@ -42,18 +57,6 @@ export class NodeGroups {
   add(number: number, group: Pick<Group, 'receive' | 'serve'>): () => void {
     this.#groups.set(number, group);
     return () => this.#groups.delete(number);
-  }
-
-  /** For the transport's `onMessage`. Frames of a group that this node has no part in are dropped. @throws GarbageError */
-  receive(from: string, kind: number, bytes: Uint8Array): void {
-    const frame = addressed(kind, bytes);
-    this.#groups.get(frame.group)?.receive(from, frame.kind, frame.said);
-  }
-
-  /** For the transport's `onRequest`; undefined for a kind, or a group, that this node does not know. */
-  serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    const frame = addressed(kind, bytes);
-    return this.#groups.get(frame.group)?.serve(from, frame.kind, frame.said);
   }
 }
 
@@ -68,7 +71,7 @@ interface Addressed {
 }
 
 function addressed(kind: number, bytes: Uint8Array): Addressed {
-  if (kind !== numberedKind) return { group: clusterGroup, kind, said: bytes };
+  if (kind !== messages.numberedNotice.kind) return { group: clusterGroup, kind, said: bytes };
   const reader = new ByteReader(bytes);
   return { group: reader.u32(), kind: reader.u8(), said: reader.rest() };
 }

@@ -5,7 +5,7 @@ import { diskSilentMsMax } from '../../store/disk-watch.ts';
 import { type RaftOptions, raftDefaults } from './raft/state.ts';
 
 /** Milliseconds in a tick of the core. The time for acknowledgements is counted in ticks. */
-export const groupTickMs = 50;
+const groupTickMs = 50;
 
 export interface GroupSettings {
   readonly tickMs: number;

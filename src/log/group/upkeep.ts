@@ -10,10 +10,10 @@
  *     otherwise           hand recovered entries over, and truncate the log where all members have it
  */
 
+import { messages } from '../../peers/messages.ts';
 import type { GroupCaller } from './caller.ts';
 import { decideFounding, type GroupRecord, settled } from './founding.ts';
 import type { GroupHome } from './home.ts';
-import { truncateKind } from './kinds.ts';
 import { moveToAnnounce } from './moved-member.ts';
 import { nameOf } from './node-id.ts';
 import { asIndex } from './raft/entry.ts';
@@ -174,7 +174,8 @@ export class GroupUpkeep {
     if (through === undefined) return;
     replica.request({ kind: 'truncate_prefix', through: asIndex(through) });
     for (const { id } of membershipOf(raft)?.members ?? []) {
-      if (id !== this.#home.id) transport.send(nameOf(id), truncateKind, encodeThrough(through));
+      if (id !== this.#home.id)
+        transport.send(nameOf(id), messages.groupTruncate.kind, encodeThrough(through));
     }
   }
 

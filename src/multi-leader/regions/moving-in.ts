@@ -43,7 +43,7 @@ export class MovingIn {
     this.#cancel = this.#context.clock.after(lookMs, () => this.start());
   }
 
-  stop(): void {
+  close(): void {
     this.#isStopped = true;
     this.#cancel();
   }

@@ -6,11 +6,11 @@ import { bodyValue, write } from '../../database/test-database.ts';
 import { failure } from '../../errors.ts';
 import { logRange } from '../../log/group/driver-log.ts';
 import { writeGroup } from '../../log/group/founding.ts';
+import { regionGroup } from '../../log/group/kinds.ts';
 import { nodeIdOf } from '../../log/group/node-id.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { RegionStanding } from '../core/regions.ts';
-import { regionGroup } from './membership.ts';
 import { regionOperation } from './region-record.ts';
 import { openRegionNode, type RegionNode } from './test-region.ts';
 

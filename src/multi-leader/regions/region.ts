@@ -11,17 +11,16 @@
 
 import type { Addresses } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/departures.ts';
-import { Leadership } from '../../cluster/leadership.ts';
 import type { Topology } from '../../config.ts';
 import type { RouteWrites } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { Writes } from '../../database/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
-import type { Group } from '../../log/group/group.ts';
+import { regionGroup } from '../../log/group/kinds.ts';
 import { nodeIdOf } from '../../log/group/node-id.ts';
-import { groupDefaults } from '../../log/group/settings.ts';
+import { type LogContext, ReplicatedLog } from '../../log/replicated-log.ts';
 import { shownStatus } from '../../log/shown-status.ts';
-import { CommandLog, catalogAck } from '../../log/writes/command-log.ts';
+import { catalogAck } from '../../log/writes/command-log.ts';
 import { LoggedWrites } from '../../log/writes/logged-writes.ts';
 import type {
   ClusterMember,
@@ -31,14 +30,7 @@ import type {
 } from '../../services/services.ts';
 import { decideRegion, givesWay, type KnownGroup, type RegionStanding } from '../core/regions.ts';
 import type { LinkedPeer } from '../peer-links.ts';
-import {
-  appliedLog,
-  type ClusterParts,
-  type MemberContext,
-  type Membership,
-  openMembership,
-  regionGroup,
-} from './membership.ts';
+import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
 import { type OwnRegion, RegionLinks } from './region-links.ts';
 import { type RegionRecord, readRegion, regionOperation } from './region-record.ts';
 import { foundRegion, lacksDatabases, leaveRegion, type ReplicasContext } from './region-replicas.ts';
@@ -51,14 +43,13 @@ const strandedMs = 30_000;
 const worseMs = 5_000;
 const clusterAppliedMsMax = 5_000;
 
-export interface RegionContext extends MemberContext {
+export interface RegionContext extends LogContext {
   /** See `--region`. */
   readonly name: string | undefined;
   /** See `--topology`. Default: each region copies from all. */
   readonly topology?: Topology | undefined;
   readonly clusterUuid: string;
   readonly addresses: Addresses;
-  readonly followerWrites: LeaderServices['followerWrites'];
   /** Changes settings of a database through the cluster's log. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
   /** Why this node is no member of the cluster any more, and what to do; undefined while it is one. */
@@ -70,8 +61,8 @@ export interface RegionContext extends MemberContext {
 export class Region implements RegionServices {
   readonly leadership: LeaderServices;
   readonly #context: RegionContext;
-  readonly #writes: CommandLog;
-  readonly #standings: Standings | undefined;
+  readonly #replicated: ReplicatedLog;
+  readonly #standings: Standings;
   readonly #listeners = new Set<() => void>();
   readonly #links: RegionLinks;
   #parts: ClusterParts | undefined;
@@ -84,18 +75,9 @@ export class Region implements RegionServices {
 
   constructor(context: RegionContext) {
     this.#context = context;
-    const { addresses, clock, followerWrites, settings, transport } = context;
-    const group = () => this.#group;
-    const { tickMs } = { ...groupDefaults, ...settings };
-    this.#writes = new CommandLog({ group, clock, tickMs });
-    this.leadership = new Leadership({
-      group,
-      clock,
-      addresses,
-      followerWrites,
-      forwardsEdits: transport !== undefined,
-      removal: context.removal,
-    });
+    const { addresses, clock, inbox, transport } = context;
+    this.#replicated = new ReplicatedLog('region', context);
+    this.leadership = this.#replicated.leadership;
     this.#links = new RegionLinks({
       self: context.self,
       topology: context.topology ?? 'all',
@@ -107,17 +89,16 @@ export class Region implements RegionServices {
       isPresent: (node) => this.isPresent(node),
       isWritable: () => context.store.health().kind === 'writable',
     });
-    this.#standings =
-      transport &&
-      new Standings({
-        transport,
-        clock,
-        peers: () => addresses.peers(),
-        own: () => this.standing(),
-        membership: () => this.#membership?.group.committedMembership(),
-        onRound: () => this.#tend(),
-        onDefect: (error) => context.log.error({ err: error }, 'a defect in the work on regions'),
-      });
+    this.#standings = new Standings({
+      inbox,
+      transport,
+      clock,
+      peers: () => addresses.peers(),
+      own: () => this.standing(),
+      membership: () => this.#membership?.group.committedMembership(),
+      onRound: () => this.#tend(),
+      onDefect: (error) => context.log.error({ err: error }, 'a defect in the work on regions'),
+    });
   }
 
   /**
@@ -138,15 +119,10 @@ export class Region implements RegionServices {
       database,
       reference,
       local,
-      log: this.#writes,
+      log: this.#replicated.commands,
       ack: () => catalogAck,
-      forward: async (edits, options) => {
-        if (this.#membership === undefined) throw failure('not_leader');
-        return this.#membership.forwarded.forward(
-          { name: database.name, reference, settings: catalogAck, edits },
-          options,
-        );
-      },
+      forward: (edits, options) =>
+        this.#replicated.forward({ name: database.name, reference, settings: catalogAck, edits }, options),
       region: { identity, changeSettings: (change) => this.#context.changeSettings(database.name, change) },
     });
   };
@@ -171,11 +147,11 @@ export class Region implements RegionServices {
 
   /** What the other nodes of the cluster say; undefined: a node has not answered yet. */
   others(): ReadonlyMap<string, RegionStanding | undefined> {
-    return this.#standings?.others() ?? new Map();
+    return this.#standings.others();
   }
 
   isPresent(node: string): boolean {
-    return this.#standings?.isPresent(node) === true;
+    return this.#standings.isPresent(node);
   }
 
   /** Calls back when this node enters or leaves a region, when another node leads it, and after each round of questions. */
@@ -263,39 +239,24 @@ export class Region implements RegionServices {
     const record = readRegion(store);
     if (record === undefined) return;
     const isSame = record.name === name && record.cluster === clusterUuid;
-    if (isSame && this.#standings !== undefined) await this.#enter(record);
+    if (isSame && this.#context.transport.takesPeers) await this.#enter(record);
     else await this.#leave();
   }
 
-  /** Begins to ask the other nodes. Call this once they can be reached. */
+  /** Begins to ask the other nodes. */
   start(): void {
-    this.#standings?.start();
+    if (this.#context.transport.takesPeers) this.#standings.start();
   }
 
-  /** For the transport's `onRequest`; undefined for a kind that another part answers. */
-  serve(from: string, kind: number, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> | undefined {
-    return this.#membership?.serve(from, kind, bytes) ?? this.#standings?.serve(kind, bytes);
-  }
-
-  /** See {@link Group.peerGone}. */
-  peerGone(name: string): void {
-    this.#membership?.group.peerGone(name);
-  }
-
-  async handOver(): Promise<void> {
-    await this.#membership?.group.handOver();
+  handOver(): Promise<void> {
+    return this.#replicated.handOver();
   }
 
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#standings?.stop();
-    await this.#membership?.close();
-  }
-
-  get #group(): Group {
-    if (this.#membership === undefined)
-      throw failure('service_unavailable', 'This node is entering its region; try again.');
-    return this.#membership.group;
+    await this.#standings.stop();
+    this.#membership?.stopListening();
+    await this.#replicated.close();
   }
 
   get #open(): ClusterParts {
@@ -379,7 +340,8 @@ export class Region implements RegionServices {
   async #leave(): Promise<void> {
     const { log, random } = this.#context;
     const region = this.#membership?.record.name;
-    await this.#membership?.close();
+    this.#membership?.stopListening();
+    await this.#replicated.leave();
     this.#membership = undefined;
     if (!(await this.#isRestKnown())) return;
     await leaveRegion(this.#replicas, { group: regionGroup, random });
@@ -392,7 +354,8 @@ export class Region implements RegionServices {
    * cluster's log may have to bring some of them first, and for that the node needs the others.
    */
   async #isRestKnown(): Promise<boolean> {
-    if (this.#standings === undefined || !(await lacksDatabases(this.#replicas, regionGroup))) return true;
+    if (!this.#context.transport.takesPeers || !(await lacksDatabases(this.#replicas, regionGroup)))
+      return true;
     try {
       await this.#open.group.readBarrier();
       return true;
@@ -448,16 +411,16 @@ export class Region implements RegionServices {
   }
 
   get #replicas(): ReplicasContext {
-    const { catalog, databases } = this.#open;
-    return { store: this.#context.store, databases, catalog };
+    const { databases, store } = this.#context;
+    return { store, databases, catalog: this.#open.catalog };
   }
 
   async #enter(record: RegionRecord): Promise<void> {
     this.#membership = await openMembership(this.#context, this.#open, record, {
       isExpected: (node) => this.others().get(node)?.region === record.name,
-      askMembership: async (node) => this.#standings?.membershipAt(node),
+      askMembership: async (node) => this.#standings.membershipAt(node),
       clusterApplied: (index) => this.#clusterApplied(index),
-      requireLeading: () => this.#writes.requireLeading(),
+      replicated: this.#replicated,
       onChange: () => this.#changed(),
     });
     this.#changed();

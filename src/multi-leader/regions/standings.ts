@@ -1,6 +1,8 @@
 /** What the other nodes say of their regions. Each node asks all others again and again. */
 
 import type { CommittedMembership } from '../../log/group/removal.ts';
+import type { Inbox } from '../../peers/inbox.ts';
+import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -8,7 +10,6 @@ import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStanding } from '../core/regions.ts';
 
-const regionKind = 65;
 const answerMsMax = 2_000;
 const askMs = 1_000;
 
@@ -23,6 +24,7 @@ const withoutRegion: RegionStanding = {
 type Question = { readonly op: 'standing' } | { readonly op: 'membership' };
 
 export interface StandingsContext {
+  readonly inbox: Inbox;
   readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
   readonly peers: () => readonly { readonly name: string }[];
   readonly own: () => RegionStanding;
@@ -45,6 +47,7 @@ export class Standings {
 
   constructor(context: StandingsContext) {
     this.#context = context;
+    context.inbox.answer(messages.regionStanding, (_, bytes) => this.#serve(bytes));
   }
 
   /** Every other node of the cluster; undefined for one that has not answered yet. */
@@ -71,9 +74,7 @@ export class Standings {
     await this.#round;
   }
 
-  /** For the transport's `onRequest`; undefined for a kind that another part answers. */
-  serve(kind: number, bytes: Uint8Array): Uint8Array | undefined {
-    if (kind !== regionKind) return undefined;
+  #serve(bytes: Uint8Array): Uint8Array {
     const { membership, own } = this.#context;
     const { op } = objectIn(bytes);
     if (op === 'standing') return Buffer.from(JSON.stringify(own()));
@@ -110,7 +111,9 @@ export class Standings {
     try {
       const bytes = Buffer.from(JSON.stringify(question));
       return objectIn(
-        await this.#context.transport.request(peer, regionKind, bytes, { timeoutMs: answerMsMax }),
+        await this.#context.transport.request(peer, messages.regionStanding.kind, bytes, {
+          timeoutMs: answerMsMax,
+        }),
       );
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;

@@ -5,14 +5,18 @@
 
 import { Addresses } from '../../cluster/addresses.ts';
 import type { Databases } from '../../database/databases.ts';
-import { openTestDatabases } from '../../database/test-database.ts';
+import { testDatabases } from '../../database/test-database.ts';
 import { Catalog } from '../../log/catalog/catalog.ts';
 import { type Command, encodeCommand } from '../../log/catalog/commands.ts';
 import { openGroup } from '../../log/group/group.ts';
 import { NodeGroups } from '../../log/group/node-groups.ts';
+import { Inbox } from '../../peers/inbox.ts';
+import { messages } from '../../peers/messages.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { piecesOf } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { noPeers } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
@@ -34,8 +38,8 @@ export interface RegionNode {
   other: RegionStanding;
   /** Removes the other node from the cluster. It does not answer any more. */
   removeOther(): void;
-  answer(from: string, kind: number, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> | undefined;
-  receive(from: string, kind: number, bytes: Uint8Array): void;
+  answer: Inbox['onRequest'];
+  readonly receive: Inbox['onMessage'];
   createDatabase(name: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -55,24 +59,24 @@ export async function openRegionNode(
   const peer = self === 'n1' ? 'n2' : 'n1';
   let isRemoved = false;
   const transport: PeerTransport = {
-    start() {},
-    accept: () => {},
-    addPeer() {},
-    removePeer: async () => {},
+    ...noPeers,
+    takesPeers: true,
     send: (_, kind, bytes) => {
       const said = Buffer.concat([...piecesOf(bytes)]);
       setImmediate(() => running.get(peer)?.receive(self, kind, said));
       return 'sent';
     },
     request: async (_, kind, bytes) => {
-      const answer = running.get(peer)?.answer(self, kind, Buffer.concat([...piecesOf(bytes)]));
-      if (answer !== undefined) return answer;
-      if (kind !== 65 || isRemoved)
+      try {
+        const other = running.get(peer);
+        if (other !== undefined) return other.answer(self, kind, Buffer.concat([...piecesOf(bytes)]));
+      } catch (error) {
+        if (!(error instanceof PeerRefusal)) throw error;
+      }
+      if (kind !== messages.regionStanding.kind || isRemoved)
         throw new PeerRequestError('link_down', 'not_delivered', `${peer} is not there`);
       return Buffer.from(JSON.stringify(node.other));
     },
-    linkState: () => ({ kind: 'down', reason: 'not there', isRefused: false }),
-    close: async () => {},
   };
   const common = {
     self,
@@ -82,8 +86,13 @@ export async function openRegionNode(
     log: { info: () => {}, warn: () => {}, error: () => {} },
     settings: { tickMs: 5, retryMs: 10 },
   };
+  const inbox = new Inbox(self);
+  const databases = testDatabases(store);
   const region = new Region({
     ...common,
+    inbox,
+    databases,
+    groups: new NodeGroups(transport, inbox),
     name,
     clusterUuid: 'c'.repeat(32),
     addresses: new Addresses({
@@ -99,11 +108,7 @@ export async function openRegionNode(
     removal: () => undefined,
     members: () => (isRemoved ? [self] : [self, peer]).map((name) => ({ name, kind: 'voter' })),
   });
-  const databases = await openTestDatabases(
-    store,
-    systemClock,
-    (...routed) => region.routeWrites(...routed) ?? routed[2],
-  );
+  await databases.open((...routed) => region.routeWrites(...routed) ?? routed[2]);
   const catalog = new Catalog({
     store,
     databases,
@@ -136,7 +141,6 @@ export async function openRegionNode(
     await group.readBarrier();
   };
   if (!databases.has('notes')) await createDatabase('notes');
-  const groups = new NodeGroups(transport);
   const node: RegionNode = {
     region,
     databases,
@@ -145,8 +149,8 @@ export async function openRegionNode(
     removeOther: () => {
       isRemoved = true;
     },
-    answer: (from, kind, bytes) => groups.serve(from, kind, bytes) ?? region.serve(from, kind, bytes),
-    receive: (from, kind, bytes) => groups.receive(from, kind, bytes),
+    answer: inbox.onRequest,
+    receive: inbox.onMessage,
     close: async () => {
       running.delete(self);
       await region.close();
@@ -154,7 +158,7 @@ export async function openRegionNode(
       await databases.close();
     },
   };
-  await region.open({ databases, catalog, group, groups });
+  await region.open({ catalog, group });
   running.set(self, node);
   return node;
 }

@@ -15,7 +15,7 @@ import {
 import { formerLogOperations } from '../../log/catalog/former-log.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
 import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
-import { RECOVERED_KIND } from '../single-leader.ts';
+import { messages } from '../../peers/messages.ts';
 import { bringBack as bring } from './bringing-back.ts';
 import { RecoveredArrivals } from './recovered-arrivals.ts';
 import { worthRecovering } from './recovery.ts';
@@ -308,7 +308,7 @@ describe('A node that is brought what it cannot take now', () => {
     const follower = nodes.find((node) => node !== leader)!;
     const command = { kind: 'write', database: 1, revisions: [] } as const;
     const late = encodeLate({ epoch, identity: 'aa', command });
-    const asked = leader.ask(follower.name, RECOVERED_KIND, late);
+    const asked = leader.ask(follower.name, messages.lateWrites.kind, late);
     await expect(asked).rejects.toMatchObject({ kind: 'refused', delivery: 'not_delivered' });
     expect(follower.defects).toEqual([]);
   });

@@ -1,15 +1,15 @@
 import { afterEach, expect, test } from 'vitest';
-import { openTestDatabases } from '../database/test-database.ts';
+import {
+  closeClusterNodes,
+  createDirectory,
+  leaderAmong,
+  startClusterNode,
+} from '../cluster/test-clusters.ts';
+import { testDatabases } from '../database/test-database.ts';
 import { readGroup, writeRecord } from '../log/group/founding.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { diskOf } from '../log/group/node-id.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import { SingleLeader } from '../single-leader/single-leader.ts';
 import { separate } from './separating.ts';
-import { closeClusterNodes, createDirectory, leaderAmong, startClusterNode } from './test-clusters.ts';
-
-const admin = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 afterEach(closeClusterNodes);
 
@@ -28,12 +28,9 @@ test('a node that was taken in anew, as its disk had lost something, leads the c
   await separate({
     store,
     diskUuid: copy.uuid,
-    name: 'n1',
-    clock: systemClock,
-    random: systemRandom,
+    self: 'n1',
     log: { info: () => {}, warn: () => {}, error: () => {} },
-    contentOf: (cluster) => new SingleLeader({ cluster, clock: systemClock, requireWriter: () => admin }),
-    openDatabases: (routeWrites) => openTestDatabases(store, systemClock, routeWrites),
+    databases: testDatabases(store),
   });
   const after = await startClusterNode('n1', ['n1'], copy);
   expect(await leaderAmong([after])).toBe(after);

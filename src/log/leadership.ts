@@ -1,15 +1,14 @@
 /** Who leads a group, for requests that need the leader, or data that is as current as its own. */
 
 import { failure } from '../errors.ts';
-import type { Group } from '../log/group/group.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { GroupPosition, LeaderPlace, LeaderServices } from '../services/services.ts';
-import type { Addresses } from './addresses.ts';
+import type { Group } from './group/group.ts';
 
 export interface LeadershipContext {
   readonly group: () => Group;
   readonly clock: Clock;
-  readonly addresses: Pick<Addresses, 'urlOfPeer'>;
+  readonly addresses: { urlOfPeer(name: string): string | undefined };
   readonly followerWrites: LeaderServices['followerWrites'];
   readonly forwardsEdits: boolean;
   /** Why this node is no member any more, and what to do; undefined while it is one. */

@@ -1,0 +1,36 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { Inbox } from './inbox.ts';
+import { type Message, messages } from './messages.ts';
+import { PeerRefusal } from './peer-acceptor.ts';
+
+function inboxWithout(left?: Message): Inbox {
+  const inbox = new Inbox('n1');
+  for (const message of Object.values(messages).filter((one) => one !== left)) {
+    if (message.form === 'notice') inbox.hear(message, () => {});
+    else inbox.answer(message, () => Uint8Array.of(message.kind));
+  }
+  return inbox;
+}
+
+it('gives a request to the handler of its kind, and refuses one of a later release', () => {
+  const inbox = inboxWithout();
+  inbox.start();
+  expect(inbox.onRequest('n2', 40, new Uint8Array())).toEqual(Uint8Array.of(40));
+  expect(() => inbox.onRequest('n2', 239, new Uint8Array())).toThrow(PeerRefusal);
+});
+
+it('does not start while a kind has no handler', () => {
+  for (const [name, message] of Object.entries(messages))
+    expect(() => inboxWithout(message).start()).toThrow(name);
+});
+
+it('refuses a second handler', () => {
+  expect(() => inboxWithout().answer(messages.departure, () => undefined)).toThrow('only one handler');
+  expect(() => inboxWithout().hear(messages.groupLetter, () => {})).toThrow('only one handler');
+});
+
+it('names for each kind a file that handles it', () => {
+  for (const [name, { by }] of Object.entries(messages))
+    expect(readFileSync(new URL(`../${by}`, import.meta.url), 'utf8')).toContain(`messages.${name}`);
+});

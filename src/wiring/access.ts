@@ -1,0 +1,79 @@
+/** Connects admins, users and sessions to the databases and the cluster that keep them. */
+
+import { createHmac } from 'node:crypto';
+import { createAccess } from '../access/access.ts';
+import { requireDatabaseMember } from '../access/database-security.ts';
+import { parseOnBehalfOf } from '../access/on-behalf-of.ts';
+import type { WrittenSettings } from '../access/written-settings.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import type { NodeIdentity } from '../cluster/identity.ts';
+import type { NodeSettings } from '../config.ts';
+import type { Databases } from '../database/databases.ts';
+import type { DocumentRevision } from '../database/model.ts';
+import { failure } from '../errors.ts';
+import type { ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
+import type { Log } from '../runtime/log.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import type { Access } from '../services/services.ts';
+
+interface AccessContext {
+  readonly cluster: Cluster;
+  readonly databases: Databases;
+  readonly identity: NodeIdentity;
+  readonly log: Log;
+  readonly peerSecret: string | undefined;
+  readonly written: WrittenSettings;
+}
+
+export function createNodeAccess(
+  { admins, secret, sessionMs }: NodeSettings,
+  { cluster, databases, identity, log, peerSecret, written }: AccessContext,
+): Promise<Access> {
+  return createAccess({
+    admins,
+    sessionMs,
+    secret: peerSecret,
+    clock: systemClock,
+    settings: written,
+    tell: (text) => log.warn({}, text),
+    readUser: (id) => readUser(databases, cluster, id),
+    // Without a quorum, the users and settings that are here have to be enough.
+    catchUp: () =>
+      cluster
+        .readBarrier()
+        .then(nothing, nothing)
+        .then(() => written.refresh()),
+    cookieSecret: Buffer.from(cookieSecretOf(secret) ?? identity.cookieSecret),
+  });
+}
+
+/** @throws TercetError `service_unavailable` on a node that keeps no users: it cannot say that a user does not exist */
+function readUser(databases: Databases, cluster: Cluster, id: string): DocumentRevision | undefined {
+  if (!databases.has('_users')) {
+    const why = cluster.hasDocuments() ? undefined : 'is a witness, which keeps no users';
+    const reason =
+      cluster.status().kind === undefined ? 'has no part in its cluster yet, and none of its users' : why;
+    if (reason === undefined) return undefined;
+    throw failure(
+      'service_unavailable',
+      `This node ${reason}: it knows the admins of its own options only. Ask another node.`,
+    );
+  }
+  const outcome = databases.get('_users').read(id);
+  return outcome.kind === 'found' ? outcome.document : undefined;
+}
+
+function nothing(): void {}
+
+/** Derives the key that signs cookies. The secret itself is not used, so that the key is of no use for anything else. */
+function cookieSecretOf(secret: string | undefined): string | undefined {
+  return secret && createHmac('sha256', secret).update('tercet session cookies').digest('hex');
+}
+
+/** Finds out on the leader whether the author of a forwarded edit may write. */
+export const requireWriter: ForwardedEditsContext['requireWriter'] = (onBehalfOf, database) => {
+  const principal = parseOnBehalfOf(onBehalfOf);
+  if (principal === undefined) throw failure('unauthorized');
+  if (!principal.isAdmin) requireDatabaseMember(principal, database.security());
+  return principal;
+};

@@ -1,0 +1,26 @@
+/** Turns the options of a node into those of its cluster. */
+
+import { onBehalfOfHeader } from '../access/on-behalf-of.ts';
+import type { ClusterContext } from '../cluster/cluster.ts';
+import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
+import { askForLeader, askForMembership } from '../cluster/peer-questions.ts';
+import type { NodeSettings } from '../config.ts';
+import { placementOf } from '../leaderless/core/placement.ts';
+import { digest128 } from '../runtime/digest.ts';
+import { clusterQuestion, type Network } from './network.ts';
+
+export function clusterRules(settings: NodeSettings, { addresses, peerHeaders, trust }: Network) {
+  const { join, leaderChoice, peers, readLease, secret } = settings;
+  return {
+    leaderChoice,
+    readLease,
+    hasSecret: secret !== undefined,
+    // A node that joins a cluster founds no group, and has learned from that cluster which nodes there are.
+    mayFound: join === undefined,
+    peers: (join === undefined ? peers : addresses.peers()).map(({ name }) => name),
+    askLeader: (url) => askForLeader(url, peerHeaders(clusterQuestion), trust),
+    askMembership: (url) => askForMembership(url, peerHeaders(clusterQuestion), trust),
+    placeOwners: ({ identity, n, nodes }) => placementOf({ database: identity, nodes, n }, digest128).owners,
+    peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),
+  } satisfies Partial<ClusterContext & OpenClusterOptions>;
+}

@@ -1,0 +1,73 @@
+/** Gives HTTP the parts of a node, and the facts that it tells about the node. */
+
+import type { WrittenSettings } from '../access/written-settings.ts';
+import type { NodeSettings } from '../config.ts';
+import { type App, createApp } from '../http/app.ts';
+import { corsSettings } from '../http/exchange/cors.ts';
+import { writtenCorsSettings } from '../http/exchange/written-cors.ts';
+import type { Certificates } from '../runtime/certificates.ts';
+import type { Log } from '../runtime/log.ts';
+import type { Services } from '../services/services.ts';
+import { diskRoom } from '../store/disk-room.ts';
+import type { Store } from '../store/store.ts';
+import { version } from '../version.ts';
+import type { Network } from './network.ts';
+
+interface AppContext extends Network {
+  readonly certificates: Certificates;
+  readonly clusterUuid: string;
+  readonly store: Store;
+  readonly written: WrittenSettings;
+  readonly log: Log;
+}
+
+export function createNodeApp(
+  settings: NodeSettings,
+  { addresses, certificates, clusterUuid, log, refusals, store, transport, written }: AppContext,
+  services: Omit<Services, 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
+): App {
+  const cors = corsSettings(settings.corsOrigins);
+  return createApp({
+    ...services,
+    node: {
+      name: settings.name,
+      region: settings.region,
+      clusterUuid,
+      version,
+      get url() {
+        return addresses.urlOf(settings.name);
+      },
+      get peers() {
+        return addresses.peers();
+      },
+      isOpen: settings.admins.size === 0,
+      storeHealth: () => store.health(),
+      peerRefusals: () => [...refusals].map(([peer, reason]) => ({ peer, reason })),
+      diskRoom: () => diskRoom(settings.dataDirectory),
+      storeDamage: () => {
+        const { keys, mendedBytes } = store.damage();
+        return { lost: keys.length, mendedBytes };
+      },
+    },
+    http: {
+      get cors() {
+        return cors ?? writtenCorsSettings(written);
+      },
+      isCorsByOption: cors !== undefined,
+      limits: settings.limits,
+    },
+    settings: written,
+    tls: {
+      get shown() {
+        return certificates.shown;
+      },
+      isOptional: settings.tls.isOptional,
+      trust: certificates.trust,
+      onRenewed: (listener) => certificates.onRenewed(listener),
+    },
+    ...(transport.takesPeers && { acceptPeer: transport.accept }),
+    reportPage: (text) => log.warn({}, text),
+    reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
+    warn: (fields, message) => log.warn(fields, message),
+  });
+}
