@@ -40,11 +40,14 @@ const stretchCount = bucketCount / stretchBuckets;
 /** Code units below this are ASCII, and lengths below it take one byte. */
 const ascii = 0x80;
 
+const noRoom = new Uint8Array(0);
 const decoder = new TextDecoder();
 
 export class BucketIds {
   readonly #context: BucketIdsContext;
-  #waiting: EncodedIds[] = [];
+  /** Holds the waiting ids one after the other, and has room for more. */
+  #room = noRoom;
+  #waitingBytes = 0;
   #waitingCount = 0;
 
   /** @param waiting the ids that the deltas contain */
@@ -54,8 +57,8 @@ export class BucketIds {
   }
 
   /** The ids that are not gathered yet, as the deltas encode them. */
-  get waiting(): readonly EncodedIds[] {
-    return this.#waiting;
+  get waiting(): EncodedIds {
+    return { bytes: this.#room.subarray(0, this.#waitingBytes), count: this.#waitingCount };
   }
 
   get waitingCount(): number {
@@ -68,8 +71,7 @@ export class BucketIds {
     const first = bucket - (bucket % stretchBuckets);
     const scan = store.scan(keys.bucketIdsOf(first, stretchBuckets));
     const ids = new Set<string>();
-    for (const { bytes } of this.#waiting)
-      for (const { id } of decodePlacedIds(bytes, 0, bucket)) ids.add(id);
+    for (const { id } of decodePlacedIds(this.waiting.bytes, 0, bucket)) ids.add(id);
     for await (const entries of scan) {
       for (const entry of entries) for (const { id } of placedIn(entry, bucket)) ids.add(id);
     }
@@ -79,13 +81,21 @@ export class BucketIds {
   /** Takes over the ids of a turn that is durable now. */
   adopt(came: EncodedIds, areGathered: boolean): void {
     if (!areGathered) return this.#wait(came);
-    this.#waiting = [];
+    this.#room = noRoom;
+    this.#waitingBytes = 0;
     this.#waitingCount = 0;
   }
 
   #wait(ids: EncodedIds): void {
     if (ids.count === 0) return;
-    this.#waiting.push(ids);
+    const end = this.#waitingBytes + ids.bytes.length;
+    if (end > this.#room.length) {
+      const grown = new Uint8Array(Math.ceil(1.5 * end));
+      grown.set(this.#room);
+      this.#room = grown;
+    }
+    this.#room.set(ids.bytes, this.#waitingBytes);
+    this.#waitingBytes = end;
     this.#waitingCount += ids.count;
   }
 }

@@ -17,6 +17,7 @@ import {
   parsePosition,
   resumeFrom,
 } from '../replication/position.ts';
+import { unlessLost } from '../store/changed-on-disk.ts';
 import { keyKinds, numberOf } from '../store/keys.ts';
 import type { Entry, KeyRange } from '../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from './model.ts';
@@ -313,7 +314,35 @@ export async function pendingAfter(
 }
 
 /** The number of entries of the by-sequence index in each {@link BUCKET_SPAN} sequences, for `pending`. */
-export async function readBuckets({
+export async function readBuckets(
+  context: Pick<ReadContext, 'keys' | 'store'>,
+  lastSequence: number,
+): Promise<Map<number, number>> {
+  const last = Math.floor(lastSequence / BUCKET_SPAN);
+  const few = last < FEW_BUCKETS_MAX ? unlessLost(() => bucketsThrough(context, last)) : undefined;
+  return few ?? scanBuckets(context);
+}
+
+/** Up to this many buckets are read faster by their keys than by a scan. */
+const FEW_BUCKETS_MAX = 32;
+
+function bucketsThrough(
+  { keys, store }: Pick<ReadContext, 'keys' | 'store'>,
+  last: number,
+): Map<number, number> {
+  const buckets = new Map<number, number>();
+  for (let bucket = 0; bucket <= last; bucket++) {
+    const value = store.get(keys.ofNumber(keyKinds.bucket, bucket));
+    if (value !== undefined) buckets.set(bucket, countIn(value));
+  }
+  return buckets;
+}
+
+function countIn(bucket: Uint8Array): number {
+  return new DataView(bucket.buffer, bucket.byteOffset).getUint16(0);
+}
+
+async function scanBuckets({
   keys,
   store,
 }: Pick<ReadContext, 'keys' | 'store'>): Promise<Map<number, number>> {
@@ -324,7 +353,7 @@ export async function readBuckets({
   };
   for await (const entries of store.scan(keys.range(keyKinds.bucket), { onLost })) {
     for (const { key, value } of entries) {
-      buckets.set(numberOf(key), new DataView(value.buffer, value.byteOffset).getUint16(0));
+      buckets.set(numberOf(key), countIn(value));
     }
   }
   return areLost ? countBuckets({ keys, store }) : buckets;

@@ -57,6 +57,8 @@ import { readDesigns, Validation } from './validation.ts';
 import { Writer } from './writer.ts';
 import type { WriteOptions, Writes } from './writes.ts';
 
+const noneLost: Mending['lost'] = new Map();
+
 export class Database {
   readonly name: string;
   readonly incarnation: string;
@@ -64,12 +66,9 @@ export class Database {
   readonly inTurn: InTurnContext;
   /** The parts that only leaderless databases have. */
   readonly leaderless: LeaderlessPart | undefined;
-  /** Repairs data that the disk lost. */
-  readonly mending: Mending;
   readonly #context: DatabaseContext;
   readonly #writer: Writer;
   readonly #writes: Writes;
-  readonly #blobs: Blobs;
   readonly #buckets: Map<number, number>;
   readonly #commits = new CommitSignal();
   /** Absent in a single-leader database, whose replicas count alike. */
@@ -79,6 +78,9 @@ export class Database {
   /** Present only in a multi-leader database. In others, a log or quorums decide on writes. */
   readonly #settler: ConflictSettler | undefined;
   readonly #validation: Validation;
+  /** Most databases never need these two parts, so each is made at its first use. */
+  #blobs: Blobs | undefined;
+  #mending: Mending | undefined;
   #counters: Counters;
   #designChanges = 0;
   #applySettings: ApplySettings & DatabaseSettings;
@@ -103,7 +105,6 @@ export class Database {
       isMultiLeader || context.leaderless !== undefined ? { node, nowMs: () => clock.now() } : undefined;
     this.#counters = counters;
     this.#buckets = buckets;
-    this.#blobs = new Blobs(context);
     this.#applySettings = { ...settings, digest: context.digest };
     this.#rules = rulesOf(this.#applySettings, context);
     const preview = <Result>(work: (turn: Turn) => Result) => this.preview(work);
@@ -118,15 +119,8 @@ export class Database {
     const host = { submit, settings: applySettings, counters: () => this.#counters.leaderless };
     const leaderless = context.leaderless && tree && { ...context.leaderless, tree };
     this.leaderless = leaderless && new LeaderlessPart(context, leaderless, host);
-    this.mending = new Mending(context, {
-      submit,
-      settings: applySettings,
-      blobs: this.#blobs,
-      buckets,
-      counters: () => this.#counters,
-      sums: () => this.leaderless?.tree.copyOfSums(),
-    });
-    const local = new LocalWrites({ ...this.inTurn, blobs: this.#blobs, submit });
+    const { keys, store } = context;
+    const local = new LocalWrites({ keys, store, settings: applySettings, blobs: () => this.blobs, submit });
     this.#writes = context.routeWrites?.(this, local) ?? local;
     this.#settler = isMultiLeader
       ? new ConflictSettler(context, {
@@ -365,7 +359,7 @@ export class Database {
     range?: { readonly start: number; readonly end: number },
   ): AsyncIterable<Uint8Array> {
     this.#mustExist();
-    return this.#blobs.read(blob, range);
+    return this.blobs.read(blob, range);
   }
 
   // --- settings and upkeep
@@ -374,7 +368,7 @@ export class Database {
     this.#mustExist();
     const fileBytes = await this.#context.store.approximateBytes(this.#context.range);
     const { bodyBytes, supersededBytes } = this.#counters;
-    const externalBytes = bodyBytes + (await this.#blobs.totalBytes());
+    const externalBytes = bodyBytes + (await this.blobs.totalBytes());
     // Assumes that superseded bodies compress as well as current ones.
     const activeShare = externalBytes / Math.max(1, externalBytes + supersededBytes);
     return {
@@ -535,7 +529,7 @@ export class Database {
       const context = {
         ...this.#context,
         writer: this.#writer,
-        blobs: this.#blobs,
+        blobs: this.blobs,
         settings: () => this.#applySettings,
         stopped: () => this.#gone !== undefined,
       };
@@ -572,7 +566,7 @@ export class Database {
     this.#gone ??= reason ?? databaseGone();
     const settling = this.#settler?.stop();
     this.#commits.end(this.#gone);
-    await this.#blobs.retire();
+    await this.#blobs?.retire();
     await settling;
     await this.#writer.idle();
     await this.#compaction;
@@ -594,7 +588,24 @@ export class Database {
 
   /** The contents of attachments, for installing chunks that another replica cut. */
   get blobs(): Blobs {
+    if (this.#blobs === undefined) {
+      this.#blobs = new Blobs(this.#context);
+      if (this.#gone !== undefined) void this.#blobs.retire();
+    }
     return this.#blobs;
+  }
+
+  /** Repairs data that the disk lost. */
+  get mending(): Mending {
+    this.#mending ??= new Mending(this.#context, {
+      submit: (work) => this.submit(work),
+      settings: this.inTurn.settings,
+      blobs: this.blobs,
+      buckets: this.#buckets,
+      counters: () => this.#counters,
+      sums: () => this.leaderless?.tree.copyOfSums(),
+    });
+    return this.#mending;
   }
 
   applySettings(): ApplySettings & DatabaseSettings {
@@ -606,10 +617,10 @@ export class Database {
   #begin(): Turn {
     const { digest, keys, store } = this.#context;
     const bucketCount = (bucket: number) => this.#buckets.get(bucket) ?? 0;
-    const willNameBlob = (blob: string) => this.#blobs.willBeNamed(blob);
+    const willNameBlob = (blob: string) => this.blobs.willBeNamed(blob);
     const counters = this.#counters;
     const leaderless = this.leaderless?.begin(counters.leaderless);
-    const { lost } = this.mending;
+    const lost = this.#mending?.lost ?? noneLost;
     const stamping = this.#stamping;
     const validation = this.#validation.functions;
     return new Turn({
@@ -732,8 +743,9 @@ async function openStored(context: DatabaseContext): Promise<Database> {
   const settings = decodeSettings(context.store.get(context.keys.single(keyKinds.settings)));
   const noted = countersIn(context);
   const counters = noted === 'lost' ? await countersAnew(context) : noted;
-  const tree = context.leaderless && (await openHashTree(context));
-  const [buckets, designs] = [await readBuckets(context), await readDesigns(context)];
+  const tree = context.leaderless && (await openHashTree(context, counters.leaderless?.deltas));
+  const buckets = await readBuckets(context, counters.lastSequence);
+  const designs = counters.lastSequence === 0 ? [] : await readDesigns(context);
   const database = new Database(context, { counters, settings, buckets, tree, designs });
   if (noted === 'lost') await database.mending.look();
   database.settleConflicts();

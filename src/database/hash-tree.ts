@@ -1,7 +1,7 @@
 /**
  * The hash tree over the documents of a leaderless database. Two replicas compare their trees to find their differences.
  *
- * The sums of its buckets are in memory (1 MB) and on disk. The batch that changes documents also writes the changed
+ * The sums of its buckets are in memory (up to 1 MB) and on disk. The batch that changes documents also writes the changed
  * sums, all in one record, a delta, together with the ids of new documents. A record for each sum would cost as much as
  * the documents' own records. From time to time a batch folds the deltas into parts of 256 buckets. So opening the tree
  * reads the parts and few deltas, but no documents.
@@ -15,6 +15,7 @@
 import type { Digest, Revision } from '../document/revision.ts';
 import { treeLeaves } from '../document/tree-projection.ts';
 import { failure } from '../errors.ts';
+import { BucketSums } from '../leaderless/core/bucket-sums.ts';
 import { type Grave, graveOf } from '../leaderless/core/graves.ts';
 import {
   bucketCount,
@@ -24,7 +25,6 @@ import {
   idDigestOf,
   Sums,
   sumBytes,
-  sumsAbove,
 } from '../leaderless/core/hash-buckets.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
@@ -64,17 +64,25 @@ const countBytes = 4;
 const deltasMax = 4_096;
 /** The initial room for changed sums, which is enough for most turns. */
 const placesFirst = 32;
+/** Up to this many deltas are read faster by their keys than by a scan. */
+const fewDeltasMax = 64;
+/** Holds a sum on its way between a record and a tree. */
+const oneSum = new Sums(1);
 const noSums = new Sums(0);
 const noIds: EncodedIds = { bytes: new Uint8Array(0), count: 0 };
 
+/** A set of parts, with one bit for each. */
+type Parts = bigint;
+const partBits: readonly Parts[] = Array.from(
+  { length: bucketCount / partBuckets },
+  (_, part) => 1n << BigInt(part),
+);
+
 export class HashTree {
   readonly #context: HashTreeContext;
-  readonly #sums: Sums;
-  /** Parts that differ from their records on disk. */
-  readonly #stale: Set<number>;
+  readonly #sums: BucketSums;
+  #stale: Parts;
   readonly #ids: BucketIds;
-  /** Levels 0 to 3; undefined after a bucket has changed. */
-  #above: readonly Sums[] | undefined;
   #earlierDeltas: readonly Uint8Array[];
 
   /** Use {@link openHashTree}. */
@@ -94,8 +102,7 @@ export class HashTree {
     const known = level >= 0 && level <= 4 && Number.isInteger(level);
     const isNode = (index: number) => Number.isInteger(index) && index >= 0 && index < fanOut ** level;
     if (!known || !indexes.every(isNode)) throw failure('bad_request', 'The hash tree has no such node.');
-    const sums = this.#levels()[level]!;
-    return indexes.map((index) => sums.hex(index));
+    return indexes.map((index) => this.#sums.hex(level, index));
   }
 
   /** The entries of a bucket now: documents in the order of their ids, then graves in the order of their digests. */
@@ -131,19 +138,17 @@ export class HashTree {
   }
 
   /** The committed sums, for a turn. */
-  get committed(): Sums {
+  get committed(): Pick<BucketSums, 'copyTo'> {
     return this.#sums;
   }
 
   /** A copy that stays unchanged while writes go on. */
   copyOfSums(): Sums {
-    const copy = new Sums(bucketCount);
-    for (let bucket = 0; bucket < bucketCount; bucket++) copy.copy(bucket, this.#sums, bucket);
-    return copy;
+    return this.#sums.all();
   }
 
   /** Parts that differ from their records on disk, for a turn. */
-  get stale(): ReadonlySet<number> {
+  get stale(): Parts {
     return this.#stale;
   }
 
@@ -160,79 +165,92 @@ export class HashTree {
   /** Takes over the changes of a turn that is durable now. */
   adopt({ areIdsGathered, came, isFolded, places, sums }: SumsChange): void {
     if (places.size === 0) return;
-    this.#above = undefined;
     this.#ids.adopt(came, areIdsGathered);
     if (isFolded) {
-      this.#stale.clear();
+      this.#stale = 0n;
       this.#earlierDeltas = [];
     }
     for (const [bucket, place] of places) {
-      this.#sums.copy(bucket, sums, place);
-      if (!isFolded) this.#stale.add(partOf(bucket));
+      this.#sums.set(bucket, sums, place);
+      if (!isFolded) this.#stale |= partOf(bucket);
     }
-  }
-
-  #levels(): readonly Sums[] {
-    if (this.#above === undefined) {
-      const above: Sums[] = [];
-      let below = this.#sums;
-      for (let count = bucketCount; count > 1; count /= fanOut) {
-        below = sumsAbove(below, count);
-        above.unshift(below);
-      }
-      this.#above = above;
-    }
-    return [...this.#above, this.#sums];
   }
 }
 
-/** Reads the sums, but no documents. */
-export async function openHashTree(context: HashTreeContext): Promise<HashTree> {
-  const { keys, store } = context;
-  const sums = new Sums(bucketCount);
-  const stale = new Set<number>();
-  // Sums that the disk lost are computed again right after opening: see mending.ts.
-  const onLost = () => {};
-  for await (const entries of store.scan(keys.range(keyKinds.hashPart), { onLost })) {
-    for (const { key, value } of entries) {
-      const first = numberOf(key) * partBuckets;
-      for (let index = 0; index < partBuckets; index++) sums.read(first + index, value, index * sumBytes);
-    }
-  }
-  const readSums = (value: Uint8Array, start: number, end: number) => {
-    for (let at = start; at < end; at += deltaEntryBytes) {
-      const bucket = (value[at]! << 8) | value[at + 1]!;
-      sums.read(bucket, value, at + 2);
-      stale.add(partOf(bucket));
-    }
-  };
-  const earlierDeltas: Uint8Array[] = [];
-  for await (const entries of store.scan(keys.range(keyKinds.earlierHashDelta), { onLost })) {
-    for (const { key, value } of entries) {
-      earlierDeltas.push(key);
-      readSums(value, 0, value.length);
-    }
-  }
-  const ids: EncodedIds[] = [];
-  for await (const entries of store.scan(keys.range(keyKinds.hashDelta), { onLost })) {
-    for (const { value } of entries) {
-      const count = new DataView(value.buffer, value.byteOffset).getUint32(0);
-      const idsStart = countBytes + count * deltaEntryBytes;
-      readSums(value, countBytes, idsStart);
-      ids.push(encodedIds(value, idsStart));
-    }
-  }
-  return new HashTree(context, { earlierDeltas, ids, stale, sums });
+/**
+ * Reads the sums, but no documents.
+ * @param deltas what the counters of the database say; undefined: nothing was ever written
+ */
+export async function openHashTree(context: HashTreeContext, deltas: Deltas | undefined): Promise<HashTree> {
+  const opened = new OpenedSums();
+  const few = deltas === undefined ? [] : fewDeltas(context, deltas);
+  if (few === undefined) await opened.scan(context);
+  else for (const delta of few) opened.readDelta(delta);
+  return new HashTree(context, opened);
 }
 
-interface OpenedSums {
-  readonly sums: Sums;
+/**
+ * The deltas of a small tree that was never folded, which are all of its records. Reading them by their keys costs a fraction of
+ * three scans. Undefined for any other tree.
+ */
+function fewDeltas({ keys, store }: HashTreeContext, { first, next }: Deltas): Uint8Array[] | undefined {
+  if (first !== 0 || next > fewDeltasMax) return undefined;
+  const found = Array.from({ length: next }, (_, number) =>
+    unlessLost(() => store.get(keys.ofNumber(keyKinds.hashDelta, number))),
+  );
+  return found.every((delta) => delta !== undefined) ? found : undefined;
+}
+
+/** The records of a tree, as far as they were read. */
+class OpenedSums {
+  readonly sums = new BucketSums();
   /** Parts that differ from their records on disk. */
-  readonly stale: Set<number>;
+  stale: Parts = 0n;
   /** The ids in the deltas. */
-  readonly ids: readonly EncodedIds[];
+  readonly ids: EncodedIds[] = [];
   /** Keys of deltas of earlier builds. */
-  readonly earlierDeltas: readonly Uint8Array[];
+  readonly earlierDeltas: Uint8Array[] = [];
+
+  async scan({ keys, store }: HashTreeContext): Promise<void> {
+    // Sums that the disk lost are computed again right after opening: see mending.ts.
+    const onLost = () => {};
+    for await (const entries of store.scan(keys.range(keyKinds.hashPart), { onLost })) {
+      for (const { key, value } of entries) {
+        const first = numberOf(key) * partBuckets;
+        for (let index = 0; index < partBuckets; index++)
+          this.#readSum(first + index, value, index * sumBytes);
+      }
+    }
+    for await (const entries of store.scan(keys.range(keyKinds.earlierHashDelta), { onLost })) {
+      for (const { key, value } of entries) {
+        this.earlierDeltas.push(key);
+        this.#readChanged(value, 0, value.length);
+      }
+    }
+    for await (const entries of store.scan(keys.range(keyKinds.hashDelta), { onLost })) {
+      for (const { value } of entries) this.readDelta(value);
+    }
+  }
+
+  readDelta(delta: Uint8Array): void {
+    const count = new DataView(delta.buffer, delta.byteOffset).getUint32(0);
+    const idsStart = countBytes + count * deltaEntryBytes;
+    this.#readChanged(delta, countBytes, idsStart);
+    this.ids.push(encodedIds(delta, idsStart));
+  }
+
+  #readChanged(delta: Uint8Array, start: number, end: number): void {
+    for (let at = start; at < end; at += deltaEntryBytes) {
+      const bucket = (delta[at]! << 8) | delta[at + 1]!;
+      this.#readSum(bucket, delta, at + 2);
+      this.stale |= partOf(bucket);
+    }
+  }
+
+  #readSum(bucket: number, bytes: Uint8Array, at: number): void {
+    oneSum.read(0, bytes, at);
+    this.sums.set(bucket, oneSum, 0);
+  }
 }
 
 /** The changes of a turn to the sums. */
@@ -316,10 +334,9 @@ export class TurnSums {
     }
     const sumsBytes = countBytes + places.size * deltaEntryBytes;
     const delta = encodePlacedIds(this.#came, sumsBytes);
-    // A copy, because the bytes in the batch may share a large buffer with other data.
-    const came = { bytes: new Uint8Array(delta.subarray(sumsBytes)), count };
+    const came = { bytes: delta.subarray(sumsBytes), count };
     const key = keys.ofNumber(keyKinds.hashDelta, next);
-    const { waiting, waitingCount } = this.#tree.ids;
+    const { waitingCount } = this.#tree.ids;
     const areIdsGathered = waitingCount + count > waitingMax;
     if (next - first < deltasMax && !areIdsGathered) {
       this.#writeSums(delta);
@@ -332,7 +349,7 @@ export class TurnSums {
       operations.push({ kind: 'delete', key: keys.ofNumber(keyKinds.hashDelta, number) });
     }
     for (const earlier of this.#tree.earlierDeltas) operations.push({ kind: 'delete', key: earlier });
-    const ids = [...waiting, came];
+    const ids = [this.#tree.ids.waiting, came];
     if (areIdsGathered) gather(ids, { keys, number: next }, operations);
     else {
       const none = new Uint8Array(countBytes);
@@ -347,13 +364,10 @@ export class TurnSums {
     if (known !== undefined) return known;
     const place = this.#places.size;
     if (place === this.#room) {
-      const room = Math.max(placesFirst, this.#room * 4);
-      const grown = new Sums(room);
-      for (let index = 0; index < this.#room; index++) grown.copy(index, this.#sums, index);
-      this.#sums = grown;
-      this.#room = room;
+      this.#room = Math.max(placesFirst, this.#room * 4);
+      this.#sums = this.#sums.grownTo(this.#room);
     }
-    this.#sums.copy(place, this.#tree.committed, bucket);
+    this.#tree.committed.copyTo(this.#sums, place, bucket);
     this.#places.set(bucket, place);
     return place;
   }
@@ -371,21 +385,23 @@ export class TurnSums {
   }
 
   #fold(keys: DatabaseKeys, operations: Operation[]): void {
-    const parts = new Set(this.#tree.stale);
-    for (const bucket of this.#places.keys()) parts.add(partOf(bucket));
-    for (const part of parts) {
+    let parts = this.#tree.stale;
+    for (const bucket of this.#places.keys()) parts |= partOf(bucket);
+    for (const [part, bit] of partBits.entries()) {
+      if ((parts & bit) === 0n) continue;
       const value = new Uint8Array(partBuckets * sumBytes);
       for (let index = 0; index < partBuckets; index++) {
         const bucket = part * partBuckets + index;
         const place = this.#places.get(bucket);
-        if (place === undefined) this.#tree.committed.write(bucket, value, index * sumBytes);
-        else this.#sums.write(place, value, index * sumBytes);
+        if (place === undefined) this.#tree.committed.copyTo(oneSum, 0, bucket);
+        else oneSum.copy(0, this.#sums, place);
+        oneSum.write(0, value, index * sumBytes);
       }
       operations.push({ kind: 'put', key: keys.ofNumber(keyKinds.hashPart, part), value });
     }
   }
 }
 
-function partOf(bucket: number): number {
-  return Math.floor(bucket / partBuckets);
+function partOf(bucket: number): Parts {
+  return partBits[Math.floor(bucket / partBuckets)]!;
 }

@@ -28,7 +28,7 @@ export interface InTurnContext {
 }
 
 export interface LocalWritesContext extends InTurnContext {
-  readonly blobs: Blobs;
+  readonly blobs: () => Blobs;
   readonly submit: <Result>(work: (turn: Turn) => Result) => Promise<Result>;
 }
 
@@ -60,7 +60,7 @@ export class LocalWrites implements Writes {
   }
 
   storeBlob(content: BlobContent, bytesMax: number): Promise<BlobReference> {
-    return this.#context.blobs.store(content, bytesMax);
+    return this.#context.blobs().store(content, bytesMax);
   }
 
   flush(): Promise<void> {

@@ -22,6 +22,9 @@ import { otherPositionsMax, type Position } from '../replication/position.ts';
  * behind repeats a little more.
  */
 const notesMax = 400;
+/** A short feed has fewer notes, because a node may have very many small databases. */
+const notesMin = 8;
+const changesPerNote = 16;
 
 interface Note {
   readonly here: number;
@@ -51,7 +54,7 @@ export class OtherFeeds {
     const isReplaced = last !== undefined && (last.here === here || last.number % distance !== 0);
     const earlier = isReplaced ? kept.slice(0, -1) : kept;
     const notes = [...earlier, { here, there, number: (last?.number ?? -1) + 1 }];
-    const isFull = notes.length > notesMax;
+    const isFull = notes.length > Math.min(notesMax, notesMin + here / changesPerNote);
     const wider = isFull ? distance * 2 : distance;
     this.#notes.set(incarnation, {
       distance: wider,

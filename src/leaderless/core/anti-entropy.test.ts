@@ -18,20 +18,14 @@ import {
   stepSession,
 } from './anti-entropy.ts';
 import type { BucketEntry, NamedRevisions } from './bucket-entries.ts';
-import {
-  bucketCount,
-  bucketOf,
-  contributionOf,
-  fanOut,
-  idDigestOf,
-  Sums,
-  sumsAbove,
-} from './hash-buckets.ts';
+import { BucketSums } from './bucket-sums.ts';
+import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from './hash-buckets.ts';
 import { held } from './test-revisions.ts';
 
 /** A replica reduced to its revision graphs and their sums. */
 class Replica {
   readonly graphs = new Map<string, RevisionGraph>();
+  readonly #tree = new BucketSums();
   readonly #buckets = new Sums(bucketCount);
 
   write(id: string, ...path: readonly string[]): void {
@@ -46,12 +40,11 @@ class Replica {
     const contribution = (of: RevisionGraph) => contributionOf(idDigest, leavesOfTree(of), digest128);
     if (before !== undefined) this.#buckets.subtract(bucketOf(idDigest), contribution(before));
     this.#buckets.add(bucketOf(idDigest), contribution(graph));
+    this.#tree.set(bucketOf(idDigest), this.#buckets, bucketOf(idDigest));
   }
 
   sums(level: number, indexes: readonly number[]): readonly string[] {
-    let sums = this.#buckets;
-    for (let count = bucketCount; count > fanOut ** level; count /= fanOut) sums = sumsAbove(sums, count);
-    return indexes.map((index) => sums.hex(index));
+    return indexes.map((index) => this.#tree.hex(level, index));
   }
 
   entries(buckets: readonly number[]): BucketEntry[] {

@@ -2,15 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Revision } from '../../document/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
-import {
-  bucketCount,
-  bucketOf,
-  contributionOf,
-  fanOut,
-  idDigestOf,
-  Sums,
-  sumsAbove,
-} from './hash-buckets.ts';
+import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from './hash-buckets.ts';
 
 const modulus = 1n << 128n;
 const values = fc.bigInt({ min: 0n, max: modulus - 1n });
@@ -55,13 +47,6 @@ describe('sums of 128 bits', () => {
         expect(sums.hex(1)).toBe(hexOf(value));
       }),
     );
-  });
-
-  it('of a level are those of sixteen below', () => {
-    const below = new Sums(2 * fanOut);
-    for (let index = 0; index < 2 * fanOut; index++) below.add(index, hexOf(BigInt(index)));
-    const above = sumsAbove(below, 2 * fanOut);
-    expect([above.hex(0), above.hex(1)]).toEqual([hexOf(120n), hexOf(376n)]);
   });
 });
 

@@ -112,6 +112,23 @@ export class Sums {
     for (let word = 0; word < 4; word++) this.#words[to + word] = other.#words[from + word]!;
   }
 
+  isZero(index: number): boolean {
+    const [words, at] = [this.#words, index * 4];
+    return (words[at]! | words[at + 1]! | words[at + 2]! | words[at + 3]!) === 0;
+  }
+
+  /** Moves the sums from `start` up to, but not including, `end` to the next higher index. */
+  moveUp(start: number, end: number): void {
+    this.#words.copyWithin((start + 1) * 4, start * 4, end * 4);
+  }
+
+  /** A copy with room for more sums. */
+  grownTo(count: number): Sums {
+    const grown = new Sums(count);
+    grown.#words.set(this.#words);
+    return grown;
+  }
+
   /** Takes the sum at `index` from 16 bytes of `bytes`, as {@link Sums.write} wrote them. */
   read(index: number, bytes: Uint8Array, at: number): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset + at, sumBytes);
@@ -141,13 +158,6 @@ export class Sums {
     words[at + 1] = sum;
     words[at] = words[at]! + first + (sum > 0xffff_ffff ? 1 : 0);
   }
-}
-
-/** The sums of one level from those of the level below it. */
-export function sumsAbove(below: Sums, countBelow: number): Sums {
-  const above = new Sums(countBelow / fanOut);
-  for (let index = 0; index < countBelow; index++) above.addSum(Math.floor(index / fanOut), below, index);
-  return above;
 }
 
 /** Parses eight lowercase hex digits. The loop is many times faster than cutting the text and parsing it. */
