@@ -1,7 +1,7 @@
 /** The connection of one editor: its messages, its rights, and how much of it the node keeps in memory. */
 
 import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
-import type { WebSocket } from 'ws';
+import { WebSocket } from 'ws';
 import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import { type Doc, snapshot, snapshotContainsUpdate } from 'yjs';
@@ -14,12 +14,12 @@ import {
   awarenessMessage,
   awarenessQuestion,
   type PresenceChange,
-  presenceMessage,
-  presenceOf,
+  presenceMessages,
   questionFor,
   refusal,
   syncMessage,
 } from './messages.ts';
+import { newsIn, updateOf } from './presence.ts';
 
 /** Codes with which connections close. An editor does not connect again after those from 4400 to 4499. */
 export const closeCodes = {
@@ -32,6 +32,17 @@ export const closeCodes = {
 
 /** An editor shows itself under one number, and gets a new one when its page is loaded again. */
 const clientsMax = 16;
+const tooManyClients = 'One connection shows too many editors.';
+
+const messageTooBig = 1009;
+
+/** `ws` closes by itself when a message is too large, with a code after which editors send the same message again for ever. */
+export class EditorSocket extends WebSocket {
+  override close(code?: number, reason?: string | Buffer): void {
+    if (code === messageTooBig) super.close(closeCodes.tooMuch, 'The change is too large for one message.');
+    else super.close(code, reason);
+  }
+}
 
 interface EditedPage {
   readonly doc: Doc;
@@ -88,7 +99,7 @@ export class Editor {
       removeAwarenessStates(awareness, [...this.clients], undefined);
     });
     this.send(questionFor(doc));
-    if (awareness.getStates().size > 0) this.send(presenceMessage(presenceOf(awareness)));
+    this.#showEverybody();
   }
 
   send(message: Uint8Array): void {
@@ -135,7 +146,7 @@ export class Editor {
   }
 
   #understand(message: Uint8Array): void {
-    const { limits, page } = this.#context;
+    const { page } = this.#context;
     const decoder = createDecoder(message);
     const kind = readVarUint(decoder);
     switch (kind) {
@@ -149,16 +160,27 @@ export class Editor {
         return;
       }
       case awarenessMessage:
-        if (message.length > limits.presenceBytesMax)
-          this.close(closeCodes.tooMuch, 'The presence of an editor is too large.');
-        else applyAwarenessUpdate(page.awareness, readVarUint8Array(decoder), this);
+        this.#takePresence(readVarUint8Array(decoder));
         return;
       case awarenessQuestion:
-        this.send(presenceMessage(presenceOf(page.awareness)));
+        this.#showEverybody();
         return;
       default:
         this.close(closeCodes.notUnderstood, `There are no messages of kind ${kind}.`);
     }
+  }
+
+  #showEverybody(): void {
+    for (const message of presenceMessages(this.#context.page.awareness)) this.send(message);
+  }
+
+  #takePresence(update: Uint8Array): void {
+    const { limits, page } = this.#context;
+    const news = newsIn(update, page.awareness, this.clients);
+    if (news.length > clientsMax) this.close(closeCodes.tooMuch, tooManyClients);
+    else if (news.some(({ state }) => state.length > limits.presenceBytesMax))
+      this.close(closeCodes.tooMuch, 'The presence of an editor is too large.');
+    else if (news.length > 0) applyAwarenessUpdate(page.awareness, updateOf(news), this);
   }
 
   #edit(update: Uint8Array, message: Uint8Array, step: number): void {
@@ -208,7 +230,6 @@ export class Editor {
   #shows({ added, removed, updated }: PresenceChange): void {
     for (const client of [...added, ...updated]) this.clients.add(client);
     for (const client of removed) this.clients.delete(client);
-    if (this.clients.size > clientsMax)
-      this.close(closeCodes.tooMuch, 'One connection shows too many editors.');
+    if (this.clients.size > clientsMax) this.close(closeCodes.tooMuch, tooManyClients);
   }
 }

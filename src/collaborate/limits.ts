@@ -9,6 +9,10 @@ export const liveLimits = {
   editorsOfPageMax: 500,
   /** The name, the cursor and other things that an editor shows to the others while it is connected. */
   presenceBytesMax: 65_536,
+  /** So many editors of a page hear of each change at once. */
+  toldAtOnceMax: 50,
+  /** With more editors, a change waits so long for each of them. */
+  gatheringPerEditorMs: 0.4,
   /** A connection that has so much to read is closed. Its editor connects again and gets what it lacks. */
   unreadBytesMax: 16_000_000,
   /** A change is stored after a pause of this length. */

@@ -18,6 +18,9 @@ export const awarenessMessage = 1;
 const refusalMessage = 2;
 export const awarenessQuestion = 3;
 
+/** Editors send each message of presence back. So many of the largest presences fit into a message that the node takes. */
+const peopleOfMessageMax = 60;
+
 /** Asks the editor for everything that the node lacks. */
 export function questionFor(doc: Doc): Uint8Array {
   return written(syncMessage, (encoder) => writeSyncStep1(encoder, doc));
@@ -32,8 +35,17 @@ export function editMessage(update: Uint8Array): Uint8Array {
   return written(syncMessage, (encoder) => writeUpdate(encoder, update));
 }
 
-export function presenceMessage(update: Uint8Array): Uint8Array {
-  return written(awarenessMessage, (encoder) => writeVarUint8Array(encoder, update));
+/** The presence of these people, or of everybody. */
+export function presenceMessages(
+  awareness: Awareness,
+  clients: readonly number[] = [...awareness.getStates().keys()],
+): readonly Uint8Array[] {
+  const messages: Uint8Array[] = [];
+  for (let at = 0; at < clients.length; at += peopleOfMessageMax) {
+    const update = encodeAwarenessUpdate(awareness, clients.slice(at, at + peopleOfMessageMax));
+    messages.push(written(awarenessMessage, (encoder) => writeVarUint8Array(encoder, update)));
+  }
+  return messages;
 }
 
 /** The editors of an awareness event, by the numbers that Yjs gives them. */
@@ -41,10 +53,6 @@ export interface PresenceChange {
   readonly added: readonly number[];
   readonly updated: readonly number[];
   readonly removed: readonly number[];
-}
-
-export function presenceOf(awareness: Awareness): Uint8Array {
-  return encodeAwarenessUpdate(awareness, [...awareness.getStates().keys()]);
 }
 
 export function refusal(reason: string): Uint8Array {

@@ -28,9 +28,10 @@ import { assert, failure, TercetError } from '../errors.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
+import { Audience } from './audience.ts';
 import { Editor } from './editor.ts';
 import type { LiveLimits } from './limits.ts';
-import { editMessage, type PresenceChange, presenceMessage, refusal } from './messages.ts';
+import { type PresenceChange, refusal } from './messages.ts';
 import { type Frame, OtherNode, OtherNodes } from './other-nodes.ts';
 import { Saving } from './saving.ts';
 import { StoredText, storedOrigin } from './stored-text.ts';
@@ -68,6 +69,7 @@ export class Page {
   readonly loaded: Promise<void>;
   readonly #context: PageContext;
   readonly #editors = new Set<Editor>();
+  readonly #audience: Audience;
   readonly #stored: StoredText;
   readonly #others: OtherNodes;
   readonly #saving: Saving;
@@ -94,6 +96,7 @@ export class Page {
     this.id = id;
     // The node itself is no editor.
     this.awareness.setLocalState(null);
+    this.#audience = new Audience({ editors: this.#editors, awareness: this.awareness, clock, limits });
     this.#stored = new StoredText(context);
     this.#others = new OtherNodes({
       ...context,
@@ -198,6 +201,7 @@ export class Page {
     this.#cancelDrop?.();
     this.#saving.close();
     this.#others.close();
+    this.#audience.flush();
     for (const editor of this.#editors) editor.close(code, reason);
     this.doc.destroy();
   }
@@ -244,8 +248,7 @@ export class Page {
 
   #edited(update: Uint8Array, origin: unknown): void {
     this.#bytesMax += update.length;
-    const message = editMessage(update);
-    for (const editor of this.#editors) if (editor !== origin) editor.send(message);
+    this.#audience.edited(update, origin);
     if (origin === storedOrigin) return;
     this.#edits += 1;
     if (origin instanceof OtherNode) this.#author = origin.author || this.#author;
@@ -254,12 +257,11 @@ export class Page {
   }
 
   #moved({ added, removed, updated }: PresenceChange, origin: unknown): void {
-    const update = encodeAwarenessUpdate(this.awareness, [...added, ...updated, ...removed]);
-    const message = presenceMessage(update);
-    // The sender gets it back: editors take a silent connection for a broken one.
-    for (const editor of this.#editors) editor.send(message);
+    const clients = [...added, ...updated, ...removed];
+    this.#audience.moved(clients);
     const author = origin instanceof Editor ? formatOnBehalfOf(origin.principal) : '';
-    if (!(origin instanceof OtherNode)) this.#others.sendPresence(update, author);
+    if (!(origin instanceof OtherNode))
+      this.#others.sendPresence(encodeAwarenessUpdate(this.awareness, clients), author);
     const user = parseOnBehalfOf(origin instanceof OtherNode ? origin.shown : author)?.name;
     for (const client of [...added, ...updated]) {
       const name = user ?? nameIn(this.awareness.getStates().get(client));

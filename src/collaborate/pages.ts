@@ -14,7 +14,7 @@ import type { Log } from '../runtime/log.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
-import { closeCodes, Editor } from './editor.ts';
+import { closeCodes, Editor, EditorSocket } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
 import { closedPage, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
 import { Page } from './page.ts';
@@ -61,6 +61,7 @@ export class Pages implements Collaboration {
     this.#limits = { ...liveLimits, ...context.limits };
     this.#sockets = new WebSocketServer({
       noServer: true,
+      WebSocket: EditorSocket,
       clientTracking: false,
       perMessageDeflate: false,
       maxPayload: this.#limits.messageBytesMax,

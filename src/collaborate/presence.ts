@@ -1,0 +1,47 @@
+/**
+ * Reads the presence that an editor sends. y-websocket sends back every presence that it receives, so in a crowd nearly all of a
+ * message is about other people, and the node knows it already.
+ */
+
+import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
+import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from 'lib0/encoding';
+import type { Awareness } from 'y-protocols/awareness';
+
+interface Presence {
+  readonly client: number;
+  readonly clock: number;
+  /** JSON; `null` for a person who has left. */
+  readonly state: Uint8Array;
+}
+
+/**
+ * The parts of an update that can be news. A person leaves without a new clock. Only the person's own connection may say so:
+ * other editors say the same of everybody of whom they have not heard for a while.
+ * @param own the numbers under which the sender shows itself
+ */
+export function newsIn(
+  update: Uint8Array,
+  { meta }: Awareness,
+  own: ReadonlySet<number>,
+): readonly Presence[] {
+  const decoder = createDecoder(update);
+  const news: Presence[] = [];
+  for (let left = readVarUint(decoder); left > 0; left--) {
+    const client = readVarUint(decoder);
+    const clock = readVarUint(decoder);
+    const state = readVarUint8Array(decoder);
+    if (own.has(client) || clock > (meta.get(client)?.clock ?? 0)) news.push({ client, clock, state });
+  }
+  return news;
+}
+
+export function updateOf(people: readonly Presence[]): Uint8Array {
+  const encoder = createEncoder();
+  writeVarUint(encoder, people.length);
+  for (const { client, clock, state } of people) {
+    writeVarUint(encoder, client);
+    writeVarUint(encoder, clock);
+    writeVarUint8Array(encoder, state);
+  }
+  return toUint8Array(encoder);
+}
