@@ -15,6 +15,7 @@ import { type Account, principalOf } from './account.ts';
 import { type AccountsContext, openAccounts } from './accounts.ts';
 import { type AdminsContext, openAdmins } from './admins.ts';
 import { requireAdmin, requireDatabaseAdmin, requireDatabaseMember } from './database-security.ts';
+import { editorTokens } from './editor-tokens.ts';
 import { type Login, openLogins } from './logins.ts';
 import { parseOnBehalfOf } from './on-behalf-of.ts';
 import { hashPassword, isQuick, iterationsDefault, type PasswordHash, verifyPassword } from './password.ts';
@@ -118,6 +119,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       if (session === undefined || !cookies.isWorn(session, clock.now())) return undefined;
       return cookies.issue(session.account.name, session.account.sessionTag, clock.now());
     },
+    editorTokens: editorTokens(context.cookieSecret, accounts.find, clock),
     admins,
     requireAdmin,
     requireDatabaseMember,

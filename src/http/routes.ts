@@ -9,7 +9,7 @@ import { readBulk } from './endpoints/bulk-reading.ts';
 import { writeBulk } from './endpoints/bulk-writing.ts';
 import { changes } from './endpoints/changes.ts';
 import { changeCluster, deleteInCluster, showCluster } from './endpoints/cluster.ts';
-import { collaborate } from './endpoints/collaborate.ts';
+import { collaborate, issueEditorToken } from './endpoints/collaborate.ts';
 import { settleConflict, showConflicts } from './endpoints/conflicts.ts';
 import {
   createDatabase,
@@ -182,7 +182,7 @@ export const routes: Routes = {
     ['_purge', database('server_admin', { POST: purge })],
     ['_quarantine', database('database_admin', { GET: showQuarantine, POST: decideQuarantine })],
     ['_conflicts', database('list', { GET: showConflicts, POST: settleConflict })],
-    ['_collaborate', database('document', { GET: collaborate })],
+    ['_collaborate', database('document', { GET: collaborate, POST: issueEditorToken })],
     ['_graves', database('document', { POST: hearGraves })],
     ['_compact', database('database_admin', { POST: compact })],
     ['_anti_entropy', database('database_admin', { POST: compareReplicas })],

@@ -15,6 +15,14 @@ export interface ArrivingEditor {
   readonly mayRead: () => void;
 }
 
+/** Tokens for editors that can send no other credentials. `path` has the segments of the address that a token opens. */
+export interface EditorTokens {
+  /** The token is empty for a user without a name, who needs none. */
+  issue(user: Principal, path: readonly string[]): { readonly token: string; readonly lifeSeconds: number };
+  /** Undefined for a text of another form, which may be meant for a proxy. @throws TercetError `unauthorized` */
+  check(token: string, path: readonly string[]): Principal | undefined;
+}
+
 /** The number of documents that are open for live editing on this node, and of the editors that are connected to it. */
 export interface LiveFigures {
   readonly pages: number;

@@ -6,7 +6,7 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationChoice, SecurityObject } from '../database/model.ts';
 import type { StoreHealth } from '../store/store.ts';
-import type { Collaboration } from './collaboration.ts';
+import type { Collaboration, EditorTokens } from './collaboration.ts';
 import type { DesignFunctions } from './functions.ts';
 import type { Indexes } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
@@ -56,6 +56,7 @@ export interface Access {
     password: string,
     remoteAddress: string,
   ): Promise<{ principal: Principal; setCookie: string }>;
+  readonly editorTokens: EditorTokens;
   /** The Set-Cookie value that ends a session. */
   closedSessionCookie(): string;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */

@@ -274,6 +274,31 @@ describe('who may edit', () => {
       .toBe('Hello');
   });
 
+  it('is told by a token, for one document and a short time', async () => {
+    const { app, edit } = await withUsers();
+    const id = encodeURIComponent('C++ a/b?');
+    const path = `/pages/_collaborate/${id}`;
+    expect((await app.request('POST', path)).status).toBe(401);
+    expect((await app.request('POST', path, undefined, basic('far'))).status).toBe(403);
+    const { expires_in, token } = (await app.request('POST', path, undefined, basic('ann'))).json;
+    const params = { token };
+    edit(id, { params }).text.insert(0, 'Hello');
+    await expect
+      .poll(async () => (await app.request('GET', path, undefined, basic('ann'))).json)
+      .toMatchObject({ id: 'C++ a/b?', versions: [{ by: ['ann'] }] });
+    expect(await refused(edit('other', { params }))).toContain('401');
+    expect((await app.request('POST', `${path}?token=${token}`)).status).toBe(401);
+    const later = vi.spyOn(systemClock, 'now').mockReturnValue(Date.now() + expires_in * 1000);
+    expect(await refused(edit(id, { params }))).toContain('401');
+    later.mockRestore();
+    const account = '/_users/org.couchdb.user:ann';
+    const { json } = await app.request('GET', account, undefined, basic('root'));
+    await app.request('PUT', account, { ...json, password: 'another' }, basic('root'));
+    expect(await refused(edit(id, { params }))).toContain('401');
+    const behindProxy = edit(id, { params: { token: 'of a proxy' }, headers: basic('eve') });
+    await expect.poll(() => behindProxy.read()).toBe('Hello');
+  });
+
   it('is decided by functions of design documents, and readers see what others type', async () => {
     const { app, edit } = await withUsers();
     const rule =
@@ -316,6 +341,41 @@ describe('limits', () => {
     await expect.poll(() => loud.provider.synced).toBe(true);
     loud.provider.awareness.setLocalState({ user: { name: 'x'.repeat(2_000) } });
     expect(await closed(loud)).toMatchObject({ code: 4413 });
+  });
+
+  it('end a connection for good whose message is too large', async () => {
+    const { edit } = await open({ limits: { messageBytesMax: 10_000 } });
+    const editor = edit('home');
+    editor.text.insert(0, 'x'.repeat(11_000));
+    expect(await closed(editor)).toEqual({ code: 4413, reason: 'The change is too large for one message.' });
+  });
+
+  it('count the presence of each person, not of the crowd that an editor sends back', async () => {
+    const { edit } = await open({ limits: { presenceBytesMax: 1_000, toldAtOnceMax: 2, beatMs: 60_000 } });
+    const crowd: LiveEditor[] = [];
+    for (const letter of 'abcdef') {
+      const { provider, text } = crowd[crowd.push(edit('home')) - 1]!;
+      provider.awareness.setLocalState({ user: { name: letter.repeat(900) } });
+      await expect.poll(() => provider.synced).toBe(true);
+      text.insert(text.length, letter);
+      const seen = () => crowd.map((each) => [each.provider.awareness.getStates().size, each.text.length]);
+      await expect.poll(seen).toEqual(crowd.map(() => [crowd.length, crowd.length]));
+    }
+  });
+
+  it('send a crowd the changes of a moment together', async () => {
+    const { edit } = await open({ limits: { toldAtOnceMax: 1, gatheringPerEditorMs: 20, beatMs: 60_000 } });
+    const [ann, ben] = [edit('home'), edit('home')];
+    await expect.poll(() => ann.provider.synced && ben.provider.synced).toBe(true);
+    const heard = vi.fn();
+    ben.provider.ws?.addEventListener('message', heard);
+    for (let at = 0; at < 100; at++) {
+      ann.text.insert(at, 'a');
+      ann.provider.awareness.setLocalState({ at });
+    }
+    await expect.poll(() => ben.provider.awareness.getStates().get(ann.doc.clientID)).toEqual({ at: 99 });
+    expect(ben.read()).toBe(ann.read());
+    expect(heard.mock.calls.length).toBeLessThan(20);
   });
 
   it('keep a node from opening more than it has room for', async () => {

@@ -18,6 +18,7 @@ export interface LiveEditorOptions {
   readonly doc?: Doc;
   readonly headers?: Readonly<Record<string, string>>;
   readonly connect?: boolean;
+  readonly params?: Readonly<Record<string, string>>;
 }
 
 /** @param url of a node */
@@ -25,7 +26,7 @@ export function openEditor(
   url: string,
   database: string,
   id: string,
-  { connect = true, doc = new Doc(), headers = {} }: LiveEditorOptions = {},
+  { connect = true, doc = new Doc(), headers = {}, params = {} }: LiveEditorOptions = {},
 ): LiveEditor {
   class Socket extends WebSocket {
     constructor(address: string | URL, protocols?: string[]) {
@@ -34,6 +35,7 @@ export function openEditor(
   }
   const provider = new WebsocketProvider(`${url.replace('http', 'ws')}/${database}/_collaborate`, id, doc, {
     connect,
+    params,
     WebSocketPolyfill: Socket as unknown as typeof globalThis.WebSocket,
     // All tests share one process, in which editors must not meet without a node.
     disableBc: true,

@@ -5,6 +5,7 @@
  *     GET …/home                      {"id": "home", "rev": "7-…", "versions": [{"version": 1, "time": …, "by": ["Ann"]}, …], …}
  *     GET …/home?version=2            the same version with its text
  *     GET …/home?version=2&since=1    and with what changed since another one
+ *     POST …/home                     a token for an editor that can send no other credentials
  *
  * The connection of an editor has the rights of its user. Before it is taken over, every refusal is an ordinary answer.
  */
@@ -25,15 +26,28 @@ import { count } from '../input/query.ts';
 import { documentHooks } from '../request/gate.ts';
 
 export async function collaborate(exchange: Exchange, database: Database): Promise<void> {
-  const { segments, takeOver } = exchange;
-  const id = checkDocumentId(segments.slice(2).join('/'), limits.documentIdBytesMax);
-  if (id.startsWith('_') || database.name.startsWith('_') || documentHooks(exchange, database) !== undefined)
-    throw failure('forbidden', 'Only ordinary documents can be edited live.');
+  const { takeOver } = exchange;
+  const id = editedId(exchange, database);
   if (takeOver === undefined) showHistory(exchange, database, id);
   else await join(exchange, database, { id, takeOver });
 }
 
+/** @throws TercetError for a document that cannot be edited live */
+function editedId(exchange: Exchange, database: Database): string {
+  const id = checkDocumentId(exchange.segments.slice(2).join('/'), limits.documentIdBytesMax);
+  if (id.startsWith('_') || database.name.startsWith('_') || documentHooks(exchange, database) !== undefined)
+    throw failure('forbidden', 'Only ordinary documents can be edited live.');
+  return id;
+}
+
 // --- editors
+
+export function issueEditorToken(exchange: Exchange, database: Database): void {
+  const { principal, segments, services } = exchange;
+  const id = editedId(exchange, database);
+  const { lifeSeconds, token } = services.access.editorTokens.issue(principal, segments);
+  sendJson(exchange, 200, { id, token, expires_in: lifeSeconds });
+}
 
 async function join(
   exchange: Exchange,

@@ -32,7 +32,10 @@ export type DatabaseLevel =
 
 /** Identifies the user. Returns a promise only if that takes time. */
 export function authenticate(exchange: Exchange): Promise<Principal> | Principal {
-  return exchange.services.access.authenticate(credentialsOf(exchange));
+  const { access } = exchange.services;
+  const editor =
+    exchange.takeOver && access.editorTokens.check(exchange.query.get('token') ?? '', exchange.segments);
+  return editor ?? access.authenticate(credentialsOf(exchange));
 }
 
 function credentialsOf(exchange: Exchange): Credentials {

@@ -113,7 +113,7 @@ export function accessOf({ method, segments, takeOver }: Exchange): DatabaseAcce
     case 'HEAD':
       return 'read';
     case 'POST': {
-      if (upkeep.has(second)) return 'neither';
+      if (upkeep.has(second) || second === '_collaborate') return 'neither';
       const isBelowDesign = second === '_design' && segments.length > 3;
       return isBelowDesign || readingPosts.has(second) ? 'read' : 'write';
     }
