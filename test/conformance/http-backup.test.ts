@@ -54,3 +54,19 @@ test('a database that is deleted while a backup begins is not in it, and holds n
   await app.request('POST', '/notes/_compact', {});
   await expect.poll(async () => (await app.request('GET', `/notes/a?rev=${rev}`)).status).toBe(404);
 });
+
+test('a database that is deleted before its turn does not end the backup of the others', async () => {
+  for (const name of ['passing', 'staying']) await app.request('PUT', `/${name}`);
+  vi.spyOn(app.databases.get('notes'), 'localDocuments').mockImplementation(async function* () {
+    await app.request('DELETE', '/passing');
+    yield [];
+  });
+  const lines = linesOf((await app.request('GET', '/_backup')).text);
+  expect(lines.flatMap(({ database }) => database ?? [])).toEqual([
+    '_replicator',
+    '_users',
+    'notes',
+    'staying',
+  ]);
+  expect(lines.at(-1)).toHaveProperty('end');
+});

@@ -22,7 +22,7 @@ import { failure } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { shownChoice } from '../input/replication-parameters.ts';
+import { shownReplication } from './database.ts';
 
 const backupFormat = 1;
 /** Bytes of a content in one line, before base64: a multiple of three, so that each line can be decoded by itself. */
@@ -58,7 +58,11 @@ export async function backUp(exchange: Exchange): Promise<void> {
       behind,
       databases: snapshots.map(({ database }) => database.name),
     });
-    for (const { database, snapshot } of snapshots) await writeDatabase(lines, exchange, database, snapshot);
+    for (const { database, snapshot } of snapshots) {
+      // Among thousands of databases one may well be deleted before its turn. The others are still worth a backup.
+      if (isThere(database)) await writeDatabase(lines, exchange, database, snapshot);
+      await lines.flushIfFull();
+    }
     lines.end();
     answer.end();
   } finally {
@@ -104,7 +108,7 @@ async function catchUp({ services }: Exchange, names: readonly string[]): Promis
 
 async function writeDatabase(
   lines: Lines,
-  { services: { databases } }: Exchange,
+  exchange: Exchange,
   database: Database,
   snapshot: DatabaseSnapshot,
 ): Promise<void> {
@@ -112,7 +116,7 @@ async function writeDatabase(
   lines.json({
     database: name,
     documents: database.documentCount(),
-    replication: shownChoice(databases.replication(name)),
+    replication: shownReplication(exchange, database),
     security: database.security(),
     revs_limit: database.revisionsLimit(),
     purged_infos_limit: database.purgedInfosLimit(),

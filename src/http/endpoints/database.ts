@@ -154,7 +154,8 @@ export async function showReplication(exchange: Exchange, database: Database): P
   sendJson(exchange, 200, { ...shown, replicas: rows });
 }
 
-function shownReplication({ services: { databases } }: Exchange, database: Database): object {
+/** The settings in the form that creates a database with them. */
+export function shownReplication({ services: { databases } }: Exchange, database: Database): object {
   const replication = databases.replication(database.name);
   const shown = shownChoice(replication);
   return isPulled(replication) ? { ...shown, resolver: database.resolver() } : shown;
