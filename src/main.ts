@@ -68,6 +68,15 @@ function report(error: unknown): number {
   return error instanceof OptionsError ? 2 : 1;
 }
 
+// A reader such as `head` may leave before the output ends.
+process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  if (error.code === 'EPIPE') return;
+  process.stderr.write(`tercet: Cannot write to standard output: ${error.message}.\n`);
+  process.once('exit', () => {
+    process.exitCode ||= 1;
+  });
+});
+
 run(process.argv.slice(2)).then(
   (code) => {
     // Without a code the command goes on; process.exit would cut off output that is still on its way to a pipe.

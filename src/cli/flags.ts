@@ -44,7 +44,8 @@ export function readFlags(
     const argument = argv[index]!;
     if (argument === '--help' || argument === '-h') return { kind: 'help' };
     const [, name, inline] = /^--([^=]+)(?:=(.*))?$/s.exec(argument) ?? [];
-    if (name === undefined && !argument.startsWith('-') && operands.length < names.length) {
+    // A dash alone names standard input or output.
+    if (!/^-./.test(argument) && operands.length < names.length) {
       operands.push(argument);
       continue;
     }

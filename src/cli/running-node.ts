@@ -1,6 +1,7 @@
 /** The node that a command talks to: its URL, its credentials, and clear errors when it does not answer. */
 
 import { readFileSync } from 'node:fs';
+import { unescape as percentDecoded } from 'node:querystring';
 import { HttpRequests, RequestError, type RequestOptions } from '../client/http-requests.ts';
 import { OptionsError } from '../config.ts';
 import { trusting } from '../runtime/certificates.ts';
@@ -27,7 +28,11 @@ export interface RunningNode {
   /** Another node, with the same credentials. */
   at(url: string): RunningNode;
   /** @throws RunningNodeError */
-  json<Answer>(method: 'GET' | 'POST' | 'DELETE', path: string, options: CallOptions): Promise<Answer>;
+  json<Answer>(
+    method: 'GET' | 'PUT' | 'POST' | 'DELETE',
+    path: string,
+    options: CallOptions,
+  ): Promise<Answer>;
   /** The answer with its body unread, for large answers. @throws RunningNodeError */
   send(method: string, path: string, options?: RequestOptions): Promise<Response>;
 }
@@ -35,6 +40,8 @@ export interface RunningNode {
 interface CallOptions {
   readonly timeoutMs: number;
   readonly body?: object;
+  /** In place of `body`: JSON as text. */
+  readonly content?: string;
 }
 
 /** A sentence for the operator: the node cannot be reached, or it refuses. */
@@ -54,14 +61,16 @@ export function runningNode(
   values: ReadonlyMap<string, readonly string[]>,
   environment: Readonly<Record<string, string | undefined>>,
 ): RunningNode {
-  const text = values.get('url')?.[0] ?? (environment.TERCET_URL || urlDefault);
+  // A file of variables that was saved on Windows leaves a carriage return in each value.
+  const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
+  const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol)) {
     throw new OptionsError(`"${text}" is no URL of a node: write --url ${urlDefault}.`);
   }
-  const inUrl = url.username === '' ? undefined : decodeURIComponent(`${url.username}:${url.password}`);
-  const user = values.get('user')?.[0] ?? inUrl ?? (environment.TERCET_ADMIN || undefined);
-  const authorities = values.get('tls-ca')?.[0] ?? (environment.TERCET_TLS_CA || undefined);
+  const inUrl = url.username === '' ? undefined : percentDecoded(`${url.username}:${url.password}`);
+  const user = values.get('user')?.[0] ?? inUrl ?? variable('TERCET_ADMIN');
+  const authorities = values.get('tls-ca')?.[0] ?? variable('TERCET_TLS_CA');
   return nodeAt(url.origin, {
     ...(user !== undefined && { credentials: credentialsOf(user) }),
     ...(authorities !== undefined && { fetch: fetchTrusting(authorities) }),
@@ -102,10 +111,11 @@ function nodeAt(url: string, asking: Asking): RunningNode {
       requests.send(method, path, options).catch((error: unknown) => {
         throw explained(error, url);
       }),
-    json: async (method, path, { timeoutMs, body }) => {
+    json: async (method, path, { timeoutMs, ...sent }) => {
       try {
         const signal = AbortSignal.timeout(timeoutMs);
-        return await requests.json(method, path, { signal, ...(body && { body }) });
+        const headers = { 'content-type': 'application/json' };
+        return await requests.json(method, path, { signal, headers, ...sent });
       } catch (error) {
         throw explained(error, url);
       }
@@ -116,6 +126,8 @@ function nodeAt(url: string, asking: Asking): RunningNode {
 function explained(error: unknown, url: string): unknown {
   if (error instanceof RequestError) return new RunningNodeError(refusal(error, url), error);
   if (!(error instanceof Error)) return error;
+  if (error instanceof SyntaxError)
+    return new RunningNodeError(`${url} answers without JSON, so it is no node: name one with --url.`);
   const isLate = error.name === 'TimeoutError';
   if (!isLate && !(error instanceof TypeError)) return error;
   const untrusted = tlsReason(error.cause);

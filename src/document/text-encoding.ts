@@ -48,7 +48,8 @@ function decodeOther(bytes: Uint8Array, charset: string | undefined): string {
   throw new EncodingFault(foreignByte(bytes));
 }
 
-function markedEncoding([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+/** The encoding that a byte-order mark of UTF-16 at the start names. */
+export function markedEncoding([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   return first === 0xfe && second === 0xff ? 'utf-16be' : undefined;
 }

@@ -1,4 +1,4 @@
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -165,4 +165,12 @@ describe('while the node runs', () => {
     await certificates.renew();
     expect(warnings[1]).toMatch(/^the certificate has expired/);
   });
+});
+
+test('files that PowerShell wrote in UTF-16 are read', async () => {
+  const [cert, key] = [first.cert, first.key].map((path) => {
+    writeFileSync(`${path}.wide`, `\ufeff${readFileSync(path, 'utf8').replaceAll('\n', '\r\n')}`, 'utf16le');
+    return `${path}.wide`;
+  });
+  await expect(world().open({ cert, key, ca: cert })).resolves.toBeInstanceOf(Certificates);
 });

@@ -12,6 +12,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import * as tls from 'node:tls';
 import { OptionsError } from '../config.ts';
+import { markedEncoding } from '../document/text-encoding.ts';
 import type { Log } from './log.ts';
 import type { Clock } from './ports.ts';
 
@@ -183,9 +184,15 @@ function check(
   nowMs: number,
 ): Material {
   return {
-    shown: cert && key && checkShown(files, { cert, key }, nowMs),
+    shown: cert && key && checkShown(files, { cert: plainPem(cert), key: plainPem(key) }, nowMs),
     trusted: ca && trusting(`${files.ca} (--tls-ca)`, ca),
   };
+}
+
+/** PowerShell writes files in UTF-16, which OpenSSL does not read. */
+function plainPem(bytes: Buffer): Buffer {
+  const encoding = markedEncoding(bytes);
+  return encoding === undefined ? bytes : Buffer.from(new TextDecoder(encoding).decode(bytes));
 }
 
 function checkShown(
@@ -222,7 +229,10 @@ function checkShown(
 
 /** @param name how errors name the file @throws OptionsError */
 export function trusting(name: string, ca: Buffer): tls.SecureContext {
-  const own = ca.toString('latin1').match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g) ?? [];
+  const own =
+    plainPem(ca)
+      .toString('latin1')
+      .match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g) ?? [];
   if (own.length === 0) throw new OptionsError(`${name} holds no certificate in PEM form.`);
   for (const each of own)
     attempt(`${name} holds a certificate that cannot be read`, () => new X509Certificate(each));
