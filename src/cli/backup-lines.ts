@@ -2,6 +2,8 @@
  * Reads a backup line by line, and checks that it is complete. Each part ends with the number of its lines and their
  * digest, and the parts together must have every database that the first one names (docs/backup.md). No more than one
  * line is in memory.
+ *
+ * Editors and transfers add carriage returns, empty lines and a byte-order mark. These stand outside of the JSON, and are ignored.
  */
 
 import { createHash, type Hash } from 'node:crypto';
@@ -9,6 +11,8 @@ import { OptionsError } from '../config.ts';
 
 const lineFeed = 0x0a;
 const formatMax = 1;
+/** A file without line ends must not fill the memory. JavaScript has no longer strings. */
+const lineBytesMax = 500_000_000;
 
 export interface BackupHeader {
   readonly tercet_backup: number;
@@ -26,6 +30,8 @@ export type LineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 
 
 export interface BackupLine {
   readonly kind: LineKind;
+  /** Counted from 1. */
+  readonly number: number;
   /** The line without its line feed. */
   readonly text: string;
 }
@@ -51,59 +57,86 @@ export async function* backupLines(
   const missing = new Set<string>();
   let isEmpty = true;
   let part: { readonly digest: Hash; lines: number } | undefined;
+  let number = 0;
   for await (const bytes of linesOf(source)) {
-    const line = lineFrom(bytes);
+    number += 1;
+    const text = bytes.toString().trim();
+    if (text === '') continue;
+    const kind = kinds.find(([start]) => text.startsWith(start))?.[1];
+    if (isEmpty && kind !== 'header')
+      throw new OptionsError('This is no backup of Tercet: it does not begin with {"tercet_backup":.');
     isEmpty = false;
-    if (part === undefined && line.kind !== 'header') throw new OptionsError('This is no backup of Tercet.');
+    if (kind === 'header' && text.includes('\r'))
+      throw new OptionsError('The lines of the backup end with CR alone: save it with LF or CRLF.');
+    if (kind !== 'end' && bytes.at(-1) !== lineFeed) throw interrupted();
+    if (kind === undefined || (part === undefined) !== (kind === 'header')) throw damagedAt(number);
+    const line = { kind, number, text };
     if (line.kind === 'header') {
-      const { databases, elsewhere } = checkedHeader(line.text);
+      const { databases, elsewhere } = checkedHeader(line);
       for (const name of Object.keys(elsewhere)) missing.add(name);
       for (const name of databases) missing.delete(name);
       part = { digest: createHash('sha256'), lines: 0 };
     }
     if (line.kind === 'end') {
-      const { end, sha256 } = JSON.parse(line.text) as { readonly end: number; readonly sha256: string };
+      const { end, sha256 } = parseLine<{ readonly end: number; readonly sha256: string }>(line);
       if (part?.lines !== end || part.digest.digest('hex') !== sha256)
-        throw new OptionsError('The backup is damaged: its content does not match its checksum.');
+        throw new OptionsError(
+          'The backup is damaged: its content does not match its checksum. Saving it in another encoding than UTF-8 does that, too.',
+        );
       part = undefined;
     } else if (part !== undefined) {
-      part.digest.update(bytes);
+      part.digest.update(text).update('\n');
       part.lines += 1;
     }
     yield line;
   }
   if (isEmpty) throw new OptionsError('This is no backup of Tercet: it is empty.');
-  if (part !== undefined || (missing.size > 0 && extent === 'whole'))
-    throw new OptionsError('The backup is not whole: it was interrupted. Use another one.');
+  if (part !== undefined || (missing.size > 0 && extent === 'whole')) throw interrupted();
 }
 
-function lineFrom(bytes: Buffer): BackupLine {
-  const text = bytes.toString('utf8', 0, bytes.length - 1);
-  const kind = kinds.find(([start]) => text.startsWith(start))?.[1];
-  if (kind === undefined) throw new OptionsError('This is no backup of Tercet, or it is damaged.');
-  return { kind, text };
+/** The JSON of a line whose checksum may not have been checked yet. @throws OptionsError */
+export function parseLine<Value>({ number, text }: BackupLine): Value {
+  try {
+    return JSON.parse(text) as Value;
+  } catch {
+    throw damagedAt(number);
+  }
 }
 
-function checkedHeader(text: string): BackupHeader {
-  const header = JSON.parse(text) as BackupHeader;
-  if (header.tercet_backup <= formatMax) return header;
-  throw new OptionsError(
-    `A newer version of Tercet wrote this backup (format ${header.tercet_backup}): use that one.`,
-  );
+function checkedHeader(line: BackupLine): BackupHeader {
+  const header = parseLine<BackupHeader>(line);
+  if (header.tercet_backup > formatMax) {
+    throw new OptionsError(
+      `A newer version of Tercet wrote this backup (format ${header.tercet_backup}): use that one.`,
+    );
+  }
+  if (!Array.isArray(header.databases) || !header.elsewhere) throw damagedAt(line.number);
+  return header;
 }
 
-/** Gives each line with its line feed. @throws OptionsError when bytes follow the last line feed */
+function damagedAt(line: number): OptionsError {
+  return new OptionsError(`The backup is damaged: line ${line} is not as Tercet writes it.`);
+}
+
+function interrupted(): OptionsError {
+  return new OptionsError('The backup is not whole: it was interrupted. Use another one.');
+}
+
+/** Gives each line with its line feed, which the last one may lack. */
 async function* linesOf(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
   let begun: Uint8Array[] = [];
+  let begunBytes = 0;
   for await (const chunk of source) {
     let from = 0;
     for (let at = chunk.indexOf(lineFeed); at >= 0; at = chunk.indexOf(lineFeed, from)) {
       yield Buffer.concat([...begun, chunk.subarray(from, at + 1)]);
       begun = [];
+      begunBytes = 0;
       from = at + 1;
     }
     if (from < chunk.length) begun.push(chunk.subarray(from));
+    begunBytes += chunk.length - from;
+    if (begunBytes > lineBytesMax) throw new OptionsError('This is no backup of Tercet: a line has no end.');
   }
-  if (begun.length > 0)
-    throw new OptionsError('The backup is not whole: it was interrupted. Use another one.');
+  if (begun.length > 0) yield Buffer.concat(begun);
 }

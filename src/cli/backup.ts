@@ -2,13 +2,13 @@
 
 import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { OptionsError } from '../config.ts';
-import { syncDirectory } from '../store/data-directory.ts';
+import { codeOf, syncDirectory } from '../store/data-directory.ts';
 import { type BackupHeader, backupLines } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
@@ -28,6 +28,7 @@ const closing = `  tercet backup tercet.backup --url http://10.0.0.1:5984 --user
 docs/backup.md says more.`;
 
 const askMsMax = 10_000;
+const lacksShownMax = 20;
 
 /** @returns the exit code @throws OptionsError */
 export async function backup(argv: readonly string[]): Promise<number> {
@@ -44,9 +45,12 @@ export async function backup(argv: readonly string[]): Promise<number> {
       writeBackup(node, read.values.get('database')?.[0], { target, progress });
     const told = file === '-' ? await write(process.stdout) : await toFile(file, write);
     progress.print(
-      `${told.documents.toLocaleString('en')} documents of ${told.databases} databases are in ${file === '-' ? 'the backup' : file}`,
+      `${told.documents.toLocaleString('en')} documents of ${told.databases.toLocaleString('en')} databases are in ${file === '-' ? 'the backup' : file}`,
     );
-    for (const what of told.behind) progress.print(`It may lack ${what}`);
+    const lacks = [...new Set(told.behind)];
+    for (const what of lacks.slice(0, lacksShownMax)) progress.print(`It may lack ${what}`);
+    if (lacks.length > lacksShownMax)
+      progress.print(`and ${(lacks.length - lacksShownMax).toLocaleString('en')} more of this kind`);
     return 0;
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
@@ -63,6 +67,9 @@ interface Told {
 
 /** The file has another name until everything is on the disk, so a file with the final name is always complete. */
 async function toFile(path: string, write: (target: Writable) => Promise<Told>): Promise<Told> {
+  // Renaming would replace a device or a pipe. A path that cannot be looked at fails below, with the reason.
+  if ((await stat(path).catch(() => undefined))?.isFile() === false)
+    throw new OptionsError(`${path} is a directory or a device: name a file, or "-" for standard output.`);
   const unfinished = `${path}.unfinished`;
   try {
     const told = await write(createWriteStream(unfinished, { mode: 0o600, flush: true }));
@@ -70,9 +77,14 @@ async function toFile(path: string, write: (target: Writable) => Promise<Told>):
     await syncDirectory(dirname(path));
     return told;
   } catch (error) {
-    await rm(unfinished, { force: true });
-    throw error;
+    // The first failure says why, also when the unfinished file cannot be removed.
+    await rm(unfinished, { force: true }).catch(() => undefined);
+    throw codeOf(error) === undefined ? error : unwritable(error as Error);
   }
+}
+
+function unwritable(cause: Error): OptionsError {
+  return new OptionsError(`The backup cannot be written: ${cause.message}.`);
 }
 
 interface Writing {
@@ -87,14 +99,14 @@ async function writeBackup(
 ): Promise<Told> {
   const packed = createGzip({ level: 6 });
   const isWritten = pipeline(packed, target, { end: target !== process.stdout }).catch((cause: Error) => {
-    throw new OptionsError(`The backup cannot be written: ${cause.message}.`);
+    throw unwritable(cause);
   });
   const parts = writeParts(node, database, { progress, target: packed });
   // The first failure says why; the other one follows from it.
   const told = await Promise.race([parts, isWritten.then(() => parts)]).catch((error: unknown) => {
     packed.destroy();
     isWritten.catch(() => undefined);
-    throw error;
+    throw codeOf(error) === undefined ? error : unwritable(error as Error);
   });
   packed.end();
   await isWritten;
@@ -107,15 +119,20 @@ async function writeBackup(
  */
 async function writeParts(node: RunningNode, database: string | undefined, writing: Writing): Promise<Told> {
   const first = await writePart(node, database, writing);
-  let { documents } = first;
-  const behind = [...first.header.behind];
-  const elsewhere = Object.entries(first.header.elsewhere);
-  for (const [name, owners] of elsewhere) {
-    const part = await writePart(await ownerAmong(node, owners, name), name, writing);
+  let { databases, documents } = first;
+  const behind = [...first.behind];
+  // A silent owner costs a long wait, so databases with the same owners share one search.
+  const found = new Map<string, RunningNode>();
+  for (const [name, owners] of Object.entries(first.elsewhere)) {
+    const key = owners.toSorted().join();
+    const owner = found.get(key) ?? (await ownerAmong(node, owners, name));
+    found.set(key, owner);
+    const part = await writePart(owner, name, writing);
+    databases += part.databases;
     documents += part.documents;
-    behind.push(...part.header.behind);
+    behind.push(...part.behind);
   }
-  return { documents, databases: first.header.databases.length + elsewhere.length, behind };
+  return { documents, databases, behind };
 }
 
 async function ownerAmong(
@@ -142,13 +159,10 @@ async function writePart(
   node: RunningNode,
   database: string | undefined,
   { progress, target }: Writing,
-): Promise<{ readonly header: BackupHeader; readonly documents: number }> {
-  const query = database === undefined ? {} : { query: { database } };
-  const response = await node.send('GET', '/_backup', {
-    ...query,
-    headers: { 'accept-encoding': 'identity' },
-  });
+): Promise<Told & Pick<BackupHeader, 'elsewhere'>> {
+  const response = await askForBackup(node, database);
   let header: BackupHeader | undefined;
+  const written = new Set<string>();
   let present = '';
   let total = 0;
   let documents = 0;
@@ -163,16 +177,40 @@ async function writePart(
           documents: number;
         });
         inDatabase = 0;
+        written.add(present);
+        if (written.size % 100 === 0)
+          progress.show(
+            `${written.size.toLocaleString('en')} of ${header!.databases.length.toLocaleString('en')} databases`,
+          );
       }
       if (kind !== 'doc') continue;
       documents += 1;
       inDatabase += 1;
-      if (documents % 1_000 === 0)
+      if (inDatabase % 1_000 === 0)
         progress.show(`${present}: ${inDatabase.toLocaleString('en')} of ${total.toLocaleString('en')}`);
     }
   } catch (error) {
     if (error instanceof TypeError) throw new RunningNodeError(`${node.url} broke off: ${error.message}.`);
     throw error;
   }
-  return { header: header!, documents };
+  const { behind, databases, elsewhere } = header!;
+  const deleted = databases
+    .filter((name) => !written.has(name))
+    .map((name) => `the database ${name}, which was deleted meanwhile`);
+  return { documents, databases: written.size, behind: [...deleted, ...behind], elsewhere };
+}
+
+async function askForBackup(node: RunningNode, database: string | undefined): Promise<Response> {
+  try {
+    return await node.send('GET', '/_backup', {
+      ...(database !== undefined && { query: { database } }),
+      headers: { 'accept-encoding': 'identity' },
+    });
+  } catch (error) {
+    // A missing database has another reason than a missing route.
+    if (!(error instanceof RunningNodeError) || error.answer?.reason !== 'missing') throw error;
+    throw new RunningNodeError(
+      `${node.url} runs a release without backups. Stop the node, copy its data directory, and start it again; or name an upgraded node with --url.`,
+    );
+  }
 }

@@ -1,21 +1,24 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
-import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, open, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
 import { OptionsError } from '../config.ts';
-import { type BackupLine, backupLines } from './backup-lines.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
+import { SideBySide } from '../runtime/side-by-side.ts';
+import { linesIn, withBackupFile } from './backup-file.ts';
+import { type BackupLine, parseLine } from './backup-lines.ts';
+import { type FlagTable, helpText, nearest, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
-import { type DatabaseSettings, type Restored, RestoringDatabase } from './restoring-database.ts';
+import { RestoreReport } from './restore-report.ts';
+import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
 
 const restoreFlags = {
   database: { value: 'NAME', help: 'Only this database.' },
   as: { value: 'NAME', help: 'With --database: put it into the database of this name.' },
+  document: {
+    value: 'ID',
+    help: 'With --database: only this document, also if it was deleted since. May be repeated.',
+    repeatable: true,
+  },
+  overwrite: { help: 'With --document: write its content over changes that were made since.' },
   revive: { help: 'Bring back documents that were deleted since.' },
   replications: { help: 'Also the documents of _replicator, whose replications then run here too.' },
   ...nodeFlags,
@@ -27,8 +30,25 @@ input.`;
 
 const closing = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet restore tercet.backup --database calendar --as calendar-of-monday
+  tercet restore tercet.backup --database calendar --document 2026-10-03
 
 docs/backup.md says more.`;
+
+/** Databases up to this size are read into memory and restored side by side, so that they share the waits for disks and peers. */
+const smallBytesMax = 262_144;
+const smallAtOnce = 32;
+const namesShownMax = 20;
+
+interface Wish {
+  readonly database: string | undefined;
+  readonly as: string | undefined;
+  /** Undefined: all documents. */
+  readonly ids: ReadonlySet<string> | undefined;
+  readonly revives: boolean;
+  readonly overwrites: boolean;
+  readonly withReplications: boolean;
+  readonly progress: Progress;
+}
 
 /** @returns the exit code @throws OptionsError */
 export async function restore(argv: readonly string[]): Promise<number> {
@@ -38,19 +58,18 @@ export async function restore(argv: readonly string[]): Promise<number> {
     return 0;
   }
   const { operands, values } = read;
-  const wish = {
-    database: values.get('database')?.[0],
-    as: values.get('as')?.[0],
-    revives: values.has('revive'),
-    withReplications: values.has('replications'),
-  };
-  if (wish.as !== undefined && wish.database === undefined)
-    throw new OptionsError('--as needs --database: name the database that gets the new name.');
   const progress = progressOn(process.stderr, () => performance.now());
+  const wish = wishOf(values, progress);
+  const node = runningNode(values, process.env);
   try {
-    return await fromFile(operands[0] ?? '', async (path) => {
-      await check(path, wish.database, progress);
-      return putBack(runningNode(values, process.env), path, { ...wish, progress });
+    return await withBackupFile(operands[0] ?? '', async (path) => {
+      const names = await check(path, wish);
+      const report = new RestoreReport(progress, names.length);
+      for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
+      report.end();
+      if (wish.ids !== undefined && !wish.overwrites && report.has('newer'))
+        progress.print('--overwrite sets a newer document back to the content of the backup.');
+      return report.has('refused') ? 1 : 0;
     });
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
@@ -61,110 +80,121 @@ export async function restore(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** A backup on standard input is kept on the disk, because it is read twice: to check it, and to restore it. */
-async function fromFile(path: string, use: (path: string) => Promise<number>): Promise<number> {
-  if (path !== '-') return use(path);
-  const directory = await mkdtemp(join(tmpdir(), 'tercet-restore-'));
-  try {
-    const file = join(directory, 'backup');
-    await pipeline(process.stdin, createWriteStream(file, { mode: 0o600 }));
-    return await use(file);
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-  }
+function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progress): Wish {
+  if (values.has('as') && !values.has('database'))
+    throw new OptionsError('--as needs --database: name the database that gets the new name.');
+  const ids = values.get('document');
+  if (ids !== undefined && !values.has('database'))
+    throw new OptionsError('--document needs --database: name the database that had the document.');
+  if (ids === undefined && values.has('overwrite'))
+    throw new OptionsError('--overwrite needs --document: name each document that is set back.');
+  return {
+    database: values.get('database')?.[0],
+    as: values.get('as')?.[0],
+    ids: ids && new Set(ids),
+    revives: values.has('revive') || ids !== undefined,
+    overwrites: values.has('overwrite'),
+    withReplications: values.has('replications'),
+    progress,
+  };
 }
 
-async function* linesIn(path: string): AsyncGenerator<BackupLine> {
-  const file = await open(path).catch((cause: Error) => {
-    throw new OptionsError(`Cannot read ${path}: ${cause.message}.`);
-  });
-  const { buffer } = await file.read(Buffer.alloc(2), 0, 2, 0);
-  await file.close();
-  const source = createReadStream(path);
-  if (buffer[0] !== 0x1f || buffer[1] !== 0x8b) return yield* backupLines(source);
-  const unpacked = createGunzip();
-  source.on('error', (error) => unpacked.destroy(error));
-  try {
-    yield* backupLines(source.pipe(unpacked));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code?.startsWith('Z_') !== true) throw error;
-    throw new OptionsError('The backup is damaged, or not whole: it was interrupted. Use another one.');
-  }
-}
-
-/** Reads the whole file before anything is written, so a damaged one changes nothing. */
-async function check(path: string, wanted: string | undefined, progress: Progress): Promise<void> {
+/** Reads the whole file before anything is written, so a damaged one changes nothing. @returns the databases to restore */
+async function check(path: string, { database, ids, progress, withReplications }: Wish): Promise<string[]> {
   const names: string[] = [];
+  const unseen = new Set(ids);
   let documents = 0;
-  for await (const { kind, text } of linesIn(path)) {
-    if (kind === 'database') names.push((JSON.parse(text) as { readonly database: string }).database);
-    if (kind !== 'doc') continue;
+  for await (const line of linesIn(path)) {
+    if (line.kind === 'database') names.push(parseLine<DatabaseSettings>(line).database);
+    if (line.kind !== 'doc') continue;
+    if (unseen.size > 0 && names.at(-1) === database) {
+      const { doc } = parseLine<{ readonly doc: { readonly _id: string; readonly _deleted?: true } }>(line);
+      if (doc._deleted !== true) unseen.delete(doc._id);
+    }
     documents += 1;
     if (documents % 10_000 === 0)
       progress.show(`Checking the backup: ${documents.toLocaleString('en')} documents`);
   }
-  if (wanted !== undefined && !names.includes(wanted))
-    throw new OptionsError(`The backup has no database ${wanted}; there are ${names.join(', ')}.`);
+  if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
+  if (!names.includes(database)) throw noSuchDatabase(database, names);
+  if (unseen.size === 0) return names.filter((name) => name === database);
+  const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
+  throw new OptionsError(
+    `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
+  );
 }
 
-interface Wish {
-  readonly database: string | undefined;
-  readonly as: string | undefined;
-  readonly revives: boolean;
-  readonly withReplications: boolean;
-  readonly progress: Progress;
+function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
+  const missing = `The backup has no database ${wanted}`;
+  if (names.length <= namesShownMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
+  const near = nearest(wanted, names);
+  const end = near === undefined ? '.' : `: did you mean ${near}?`;
+  return new OptionsError(`${missing} among its ${names.length.toLocaleString('en')}${end}`);
 }
 
-async function putBack(node: RunningNode, path: string, wish: Wish): Promise<number> {
-  const { as, database, progress, revives, withReplications } = wish;
-  const isWanted = (name: string) =>
-    database === undefined ? name !== '_replicator' || withReplications : name === database;
-  const lines = linesIn(path);
-  let refused = 0;
-  let present: RestoringDatabase | undefined;
-  const finish = async () => {
-    const told = await present?.end();
-    if (told === undefined) return;
-    refused += told.fates.get('refused') ?? 0;
-    progress.print(shown(told));
+/**
+ * A cluster may make a database for each new user, which would lack the settings of the backup. So users come after their
+ * databases.
+ */
+function inRounds(names: readonly string[]): readonly (readonly string[])[] {
+  if (!names.includes('_users') || !names.some((name) => name.startsWith('userdb-'))) return [names];
+  return [names.filter((name) => name !== '_users'), ['_users']];
+}
+
+interface Restoring {
+  readonly node: RunningNode;
+  readonly report: RestoreReport;
+  readonly wish: Wish;
+}
+
+/** A database of which not all lines have been read. */
+interface Reading {
+  readonly settings: DatabaseSettings;
+  /** The lines so far, as long as the database is small. */
+  readonly held: BackupLine[];
+  bytes: number;
+  large?: RestoringDatabase;
+}
+
+async function putBack(
+  lines: AsyncIterable<BackupLine>,
+  names: readonly string[],
+  { node, report, wish }: Restoring,
+): Promise<void> {
+  const begin = async ({ held, settings }: Reading) => {
+    const database = await RestoringDatabase.begin(node, {
+      ...wish,
+      name: wish.as ?? settings.database,
+      settings,
+    });
+    for (const line of held.splice(0)) await database.take(line);
+    return database;
   };
-  for await (const line of lines) {
-    if (line.kind === 'database' || line.kind === 'end') {
-      await finish();
-      present = undefined;
+  const ending = new SideBySide(smallAtOnce * smallBytesMax);
+  const end = (read: Reading) =>
+    ending.begin(Math.max(read.bytes, smallBytesMax), async () => {
+      const database = read.large ?? (await begin(read));
+      report.add(await database.end());
+    });
+  const wanted = new Set(names);
+  let left = names.length;
+  let present: Reading | undefined;
+  try {
+    for await (const line of lines) {
+      if (line.kind === 'database' || line.kind === 'end') {
+        if (present !== undefined) await end(present);
+        if (left === 0) break;
+        const settings = line.kind === 'database' ? parseLine<DatabaseSettings>(line) : undefined;
+        present = settings && wanted.has(settings.database) ? { settings, held: [], bytes: 0 } : undefined;
+        if (present !== undefined) left -= 1;
+      } else if (present !== undefined) {
+        present.bytes += line.text.length;
+        if (present.bytes > smallBytesMax) present.large ??= await begin(present);
+        if (present.large === undefined) present.held.push(line);
+        else await present.large.take(line);
+      }
     }
-    if (line.kind === 'database') {
-      const settings = JSON.parse(line.text) as DatabaseSettings & { readonly database: string };
-      if (isWanted(settings.database))
-        present = await RestoringDatabase.begin(node, {
-          name: as ?? settings.database,
-          settings,
-          revives,
-          progress,
-        });
-    }
-    await present?.take(line);
+  } finally {
+    await ending.allDone();
   }
-  return refused === 0 ? 0 : 1;
-}
-
-const words = {
-  restored: 'restored',
-  revived: 'brought back after they had been deleted',
-  unchanged: 'there already',
-  newer: 'newer there, and left so',
-  deleted: 'deleted since, and left so (--revive brings them back)',
-  conflict: 'written anew since: both versions are kept, as conflicts',
-  refused: 'refused',
-} as const;
-
-function shown({ fates, name, notes }: Restored): string {
-  const counts = Object.entries(words).flatMap(([fate, word]) => {
-    const count = fates.get(fate as keyof typeof words) ?? 0;
-    return count === 0 ? [] : [`${count.toLocaleString('en')} ${word}`];
-  });
-  return [
-    `${name}: ${counts.length === 0 ? 'no documents' : counts.join('; ')}`,
-    ...notes.map((note) => `  ${note}`),
-  ].join('\n');
 }

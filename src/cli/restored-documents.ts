@@ -12,7 +12,15 @@
 
 import type { RunningNode } from './running-node.ts';
 
-export type Fate = 'restored' | 'unchanged' | 'newer' | 'deleted' | 'revived' | 'conflict' | 'refused';
+export type Fate =
+  | 'restored'
+  | 'unchanged'
+  | 'newer'
+  | 'deleted'
+  | 'revived'
+  | 'overwritten'
+  | 'conflict'
+  | 'refused';
 export type Fates = Map<Fate, number>;
 
 export interface BackedUpAttachment {
@@ -28,6 +36,8 @@ export interface BackedUpDocument {
   readonly id: string;
   readonly revision: string;
   readonly deleted: boolean;
+  /** Whether the document showed this leaf. A backup has the winner before the other leaves. */
+  readonly isWinner: boolean;
   /** The revisions from this one back to the oldest known. */
   readonly path: readonly string[];
   /** `{"_id":…,"_rev":…,"_revisions":…` and the body. It stays text, so that numbers stay as they were written. */
@@ -44,7 +54,12 @@ const answerMsMax = 60_000;
 const underscoreMembers =
   /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
 
-export function readBackedUp(text: string, attachments: readonly BackedUpAttachment[]): BackedUpDocument {
+/** @param previousId the id of the leaf before this one */
+export function readBackedUp(
+  text: string,
+  attachments: readonly BackedUpAttachment[],
+  previousId: string | undefined,
+): BackedUpDocument {
   const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
     readonly _id: string;
     readonly _rev: string;
@@ -52,7 +67,15 @@ export function readBackedUp(text: string, attachments: readonly BackedUpAttachm
     readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
   };
   const path = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
-  return { id: _id, revision: _rev, deleted: _deleted === true, path, text, attachments };
+  return {
+    id: _id,
+    revision: _rev,
+    deleted: _deleted === true,
+    isWinner: _id !== previousId,
+    path,
+    text,
+    attachments,
+  };
 }
 
 /** The revision as JSON. @param attachments the value of `_attachments`, as JSON */
@@ -93,13 +116,13 @@ export async function judge(
 }
 
 function fateOf(
-  { deleted, path, revision }: BackedUpDocument,
+  { deleted, isWinner, path, revision }: BackedUpDocument,
   winner: Winner | undefined,
   isMissing: boolean,
 ): Fate {
   if (winner === undefined) return isMissing ? 'restored' : 'unchanged';
   if (isMissing) return path.includes(winner.revision) ? 'restored' : 'conflict';
-  if (winner.revision === revision) return 'unchanged';
+  if (winner.revision === revision || !isWinner) return 'unchanged';
   return winner.deleted && !deleted ? 'deleted' : 'newer';
 }
 

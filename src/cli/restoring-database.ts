@@ -1,6 +1,8 @@
 /** Restores one database of a backup: makes it if it is missing, then fills it in batches of bounded size. */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { defaultSettings } from '../database/settings.ts';
 import type { BackupLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
 import {
@@ -28,10 +30,10 @@ const callMsMax = 120_000;
 const patienceMs = 60_000;
 const retryMs = 500;
 const refusalsShownMax = 5;
-const jsonHeaders = { 'content-type': 'application/json' };
 
 /** The settings as the backup has them. */
 export interface DatabaseSettings {
+  readonly database: string;
   readonly replication?: Readonly<Record<string, unknown>>;
   readonly security?: object;
   readonly revs_limit?: number;
@@ -48,8 +50,17 @@ export interface Restored {
 interface RestoringOptions {
   readonly name: string;
   readonly settings: DatabaseSettings;
+  /** Undefined: all documents, and the local ones. */
+  readonly ids: ReadonlySet<string> | undefined;
   readonly revives: boolean;
+  readonly overwrites: boolean;
   readonly progress: Progress;
+}
+
+interface WrittenRow {
+  readonly id: string;
+  readonly error?: string;
+  readonly reason?: string;
 }
 
 interface Waiting {
@@ -64,6 +75,8 @@ export class RestoringDatabase {
   readonly #path: string;
   readonly #fates: Fates = new Map();
   readonly #notes: string[];
+  readonly #isNew: boolean;
+  #previousId: string | undefined;
   #attachments: readonly BackedUpAttachment[] = [];
   /** The last leaf, whose attachment contents may still be coming. */
   #last: BackedUpDocument | undefined;
@@ -73,11 +86,12 @@ export class RestoringDatabase {
   #batchBytes = 0;
   #documents = 0;
 
-  private constructor(node: RunningNode, options: RestoringOptions, notes: string[]) {
+  private constructor(node: RunningNode, options: RestoringOptions, { isNew, notes }: Made) {
     this.#node = node;
     this.#options = options;
     this.#path = `/${encodeURIComponent(options.name)}`;
     this.#notes = notes;
+    this.#isNew = isNew;
   }
 
   static async begin(node: RunningNode, options: RestoringOptions): Promise<RestoringDatabase> {
@@ -92,10 +106,13 @@ export class RestoringDatabase {
         readonly attachments: readonly BackedUpAttachment[];
       });
     } else if (kind === 'doc') {
-      this.#last = readBackedUp(text.slice('{"doc":'.length, -1), this.#attachments);
+      const document = readBackedUp(text.slice('{"doc":'.length, -1), this.#attachments, this.#previousId);
       this.#attachments = [];
+      this.#previousId = document.id;
+      if (this.#options.ids?.has(document.id) === false) return;
+      this.#last = document;
       if (bytesOf(this.#last) > inlineBytesMax) await this.#beginStream(this.#last);
-    } else if (kind === 'local') {
+    } else if (kind === 'local' && this.#options.ids === undefined) {
       await this.#writeLocal(text.slice('{"local":'.length, -1));
     }
   }
@@ -108,7 +125,7 @@ export class RestoringDatabase {
 
   async #takeData(data: string): Promise<void> {
     if (this.#stream !== undefined) await this.#stream.write(Buffer.from(data, 'base64'));
-    else this.#contents.push(data);
+    else if (this.#last !== undefined) this.#contents.push(data);
   }
 
   async #finishLast(): Promise<void> {
@@ -134,39 +151,25 @@ export class RestoringDatabase {
     this.#batch = [];
     this.#batchBytes = 0;
     if (batch.length === 0) return;
-    const judged = await patiently(() =>
-      judge(
-        this.#node,
-        this.#path,
-        batch.map(({ document }) => document),
-      ),
-    );
+    const judged = await this.#judge(batch.map(({ document }) => document));
     const revisions = batch.map(({ contents, document }) => asRevision(document, inline(document, contents)));
     const refused = await this.#write(`{"new_edits":false,"docs":[${revisions.join(',')}]}`);
-    const revived = batch.flatMap(({ contents, document }, at) =>
-      this.#isRevived(judged[at]!)
-        ? [asEdit(document, judged[at]!.present!, inline(document, contents))]
-        : [],
+    const edits = batch.flatMap(({ contents, document }, at) =>
+      isEdit(judged[at]!) ? [asEdit(document, judged[at]!.present!, inline(document, contents))] : [],
     );
-    if (revived.length > 0) await this.#write(`{"docs":[${revived.join(',')}]}`);
+    const refusedEdits = edits.length > 0 ? await this.#write(`{"docs":[${edits.join(',')}]}`) : undefined;
     for (const [at, { document }] of batch.entries())
-      this.#note(document, judged[at]!, refused.get(document.id));
+      this.#note(document, judged[at]!, refused.get(document.id) ?? refusedEdits?.get(document.id));
   }
 
   /** The reasons why documents were refused, by their ids. */
   async #write(content: string): Promise<ReadonlyMap<string, string>> {
-    const response = await patiently(() =>
-      this.#node.send('POST', `${this.#path}/_bulk_docs`, {
+    const rows = await patiently(() =>
+      this.#node.json<readonly WrittenRow[]>('POST', `${this.#path}/_bulk_docs`, {
         content,
-        headers: jsonHeaders,
-        signal: AbortSignal.timeout(callMsMax),
+        timeoutMs: callMsMax,
       }),
     );
-    const rows = (await response.json()) as readonly {
-      readonly id: string;
-      readonly error?: string;
-      readonly reason?: string;
-    }[];
     return new Map(
       rows.flatMap(({ error, id, reason }) =>
         error === undefined ? [] : [[id, `${error}: ${reason}`] as const],
@@ -174,13 +177,20 @@ export class RestoringDatabase {
     );
   }
 
-  #isRevived({ fate }: Judged): boolean {
-    return this.#options.revives && fate === 'deleted';
+  async #judge(documents: readonly BackedUpDocument[]): Promise<readonly Judged[]> {
+    if (this.#isNew) return documents.map(() => ({ fate: 'restored', present: undefined }));
+    const { overwrites, revives } = this.#options;
+    const judged = await patiently(() => judge(this.#node, this.#path, documents));
+    return judged.map(({ fate, present }, at) => {
+      if (revives && fate === 'deleted') return { fate: 'revived', present };
+      const isChanged = documents[at]!.isWinner && (fate === 'newer' || fate === 'conflict');
+      return { fate: overwrites && isChanged ? 'overwritten' : fate, present };
+    });
   }
 
   /** Counts a leaf. Conflicts and deleted leaves count too. */
   #note({ id }: BackedUpDocument, judged: Judged, refusal: string | undefined): void {
-    const fate: Fate = refusal !== undefined ? 'refused' : this.#isRevived(judged) ? 'revived' : judged.fate;
+    const fate: Fate = refusal !== undefined ? 'refused' : judged.fate;
     this.#fates.set(fate, (this.#fates.get(fate) ?? 0) + 1);
     if (refusal !== undefined && (this.#fates.get('refused') ?? 0) <= refusalsShownMax)
       this.#notes.push(`${id}: ${refusal}`);
@@ -194,11 +204,11 @@ export class RestoringDatabase {
 
   async #beginStream(document: BackedUpDocument): Promise<void> {
     await this.#send();
-    const [judged] = await patiently(() => judge(this.#node, this.#path, [document]));
+    const [judged] = await this.#judge([document]);
     this.#stream = new AttachmentStream(this.#node, `${this.#path}/${encodeURIComponent(document.id)}`, {
       document,
       judged: judged!,
-      isEdit: this.#isRevived(judged!),
+      isEdit: isEdit(judged!),
     });
   }
 
@@ -207,8 +217,8 @@ export class RestoringDatabase {
     await this.#send();
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
-    if (await this.#isThere(path)) return;
-    await patiently(() => this.#node.send('PUT', path, { content: text, headers: jsonHeaders }));
+    if (!this.#isNew && (await this.#isThere(path))) return;
+    await patiently(() => this.#node.json('PUT', path, { content: text, timeoutMs: callMsMax }));
   }
 
   async #isThere(path: string): Promise<boolean> {
@@ -220,6 +230,11 @@ export class RestoringDatabase {
       throw error;
     }
   }
+}
+
+/** Whether the content is written as a new revision, after the one that the database shows. */
+function isEdit({ fate }: Judged): boolean {
+  return fate === 'revived' || fate === 'overwritten';
 }
 
 function bytesOf({ attachments }: BackedUpDocument): number {
@@ -324,31 +339,54 @@ class AttachmentStream {
   }
 }
 
-/** Makes the database with its settings. @returns notes for the operator */
-async function make(node: RunningNode, { name, settings }: RestoringOptions): Promise<string[]> {
+interface Made {
+  readonly isNew: boolean;
+  /** For the operator. */
+  readonly notes: string[];
+}
+
+/** Makes the database with its settings, unless it exists. */
+async function make(node: RunningNode, { name, settings }: RestoringOptions): Promise<Made> {
   const path = `/${encodeURIComponent(name)}`;
   const { replication = {}, revs_limit, purged_infos_limit, security = {} } = settings;
   const { owners: _, strategy, ...counts } = replication;
   const put = (at: string, value: unknown) =>
     patiently(() =>
-      node.send('PUT', `${path}${at}`, { content: JSON.stringify(value), headers: jsonHeaders }),
+      node.json('PUT', `${path}${at}`, { content: JSON.stringify(value), timeoutMs: callMsMax }),
     );
   const notes: string[] = [];
+  let isNew = true;
   try {
     await put('', { replication: { strategy, ...counts } });
   } catch (error) {
     const status = error instanceof RunningNodeError ? error.answer?.status : undefined;
-    if (status === 412) return notes;
-    if (status !== 400 || name.startsWith('_')) throw error;
-    // A cluster with fewer nodes than the original one may refuse the replica counts.
-    await put('', { replication: { strategy } });
-    notes.push(`It has the usual settings of ${String(strategy)} databases: ${(error as Error).message}`);
+    if (status === 412) isNew = false;
+    else if (status === 400 && !name.startsWith('_')) {
+      // A cluster with fewer nodes than the original one may refuse the replica counts.
+      await put('', { replication: { strategy } });
+      notes.push(`It has the usual settings of ${String(strategy)} databases: ${(error as Error).message}`);
+    } else throw error;
   }
-  // The security object is set before any document is written.
-  await put('/_security', security);
-  if (revs_limit !== undefined) await put('/_revs_limit', revs_limit);
-  if (purged_infos_limit !== undefined) await put('/_purged_infos_limit', purged_infos_limit);
-  return notes;
+  // The security object comes last, and before any document. So the next restore finishes the work of one that ends in between.
+  const unusual = [
+    { at: '/_revs_limit', value: revs_limit, usual: defaultSettings.revisionsLimit },
+    { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultSettings.purgedInfosLimit },
+    { at: '/_security', value: security, usual: defaultSettings.security },
+  ].filter(({ usual, value }) => value !== undefined && !isDeepStrictEqual(value, usual));
+  if (unusual.length > 0 && (isNew || (!name.startsWith('_') && (await isUntouched(node, path)))))
+    for (const { at, value } of unusual) await put(at, value);
+  return { isNew, notes };
+}
+
+/** Whether a database is as it was created: it has no document, and only admins may use it. */
+async function isUntouched(node: RunningNode, path: string): Promise<boolean> {
+  const get = (at: string) =>
+    patiently(() =>
+      node.json<Readonly<Record<string, unknown>>>('GET', `${path}${at}`, { timeoutMs: callMsMax }),
+    );
+  if (!isDeepStrictEqual(await get('/_security'), defaultSettings.security)) return false;
+  const { doc_count, doc_del_count } = await get('');
+  return doc_count === 0 && doc_del_count === 0;
 }
 
 async function patiently<Result>(call: () => Promise<Result>): Promise<Result> {

@@ -42,17 +42,17 @@ const admins = { names: [], roles: ['_admin'] };
 export const adminsOnly: SecurityObject = { admins, members: admins };
 
 /** Only admins may use a new database, as in CouchDB 3. */
-const DEFAULTS: DatabaseSettings = {
+export const defaultSettings: DatabaseSettings = {
   security: adminsOnly,
   revisionsLimit: limits.revisionsLimitDefault,
   purgedInfosLimit: 1_000,
 };
 
 export function decodeSettings(record: Uint8Array | undefined): DatabaseSettings {
-  if (record === undefined) return DEFAULTS;
+  if (record === undefined) return defaultSettings;
   const stored = readJsonText(record) as Partial<DatabaseSettings>;
-  const { security = DEFAULTS.security } = stored;
-  return { ...DEFAULTS, ...stored, security: withReaders(security) };
+  const { security = defaultSettings.security } = stored;
+  return { ...defaultSettings, ...stored, security: withReaders(security) };
 }
 
 /** Records of earlier releases can have the members under the old name `readers`, beside an empty group `members`. */

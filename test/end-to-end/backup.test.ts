@@ -1,9 +1,15 @@
 /** A cluster is written into a file and put back: into a new one, and into the one that it came from. */
 
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { readFile, truncate, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { builtMain } from './build.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 const harness = openHarness();
@@ -37,7 +43,7 @@ async function ask(
   return { status: answer.status, text, json: text.startsWith('{') ? JSON.parse(text) : {} };
 }
 
-async function tercet(node: TestNode, ...words: readonly string[]) {
+async function tercet(node: Pick<TestNode, 'url'>, ...words: readonly string[]) {
   const command = harness.run([...words, '--url', node.url], { environment: { TERCET_ADMIN: admin } });
   return { code: await command.exited, text: command.output() };
 }
@@ -210,3 +216,87 @@ test('what was interrupted, changed or made by something else is refused before 
   await refused(Buffer.alloc(0), 'no backup');
   expect((await ask(source, 'GET', '/never')).status).toBe(404);
 }, 60_000);
+
+test('one document comes back, and a changed one only when that is asked for', async () => {
+  const read = async (id: string) => (await ask(source, 'GET', `/ledger/${id}`)).json;
+  for (const id of ['small', 'd5']) await ask(source, 'DELETE', `/ledger/${id}?rev=${(await read(id))._rev}`);
+  await ask(source, 'PUT', '/ledger/d6', { ...(await read('d6')), at: 'mistake' });
+  const restore = (...words: string[]) => tercet(source, 'restore', file, '--database', 'ledger', ...words);
+
+  expect((await restore('--document', 'small', '--document', 'd6')).text).toMatch(
+    /1 brought back.*1 newer there.*\n--overwrite/,
+  );
+  expect((await ask(source, 'GET', '/ledger/small/10')).text).toBe('hello');
+  expect([(await read('d5')).error, (await read('d6')).at]).toEqual(['not_found', 'mistake']);
+
+  expect((await restore('--document', 'd6', '--overwrite')).code).toBe(0);
+  expect(await read('d6')).toMatchObject({ at: 6, _rev: expect.stringMatching(/^3-/) });
+  expect(await restore('--document', 'gone')).toEqual({
+    code: 2,
+    text: expect.stringContaining('no document "gone"'),
+  });
+});
+
+test('a document that the database does not let come back counts as refused', async () => {
+  await ask(source, 'DELETE', `/ledger/d7?rev=${(await ask(source, 'GET', '/ledger/d7')).json._rev}`);
+  const validate_doc_update = 'function (doc) { if (doc.at === 7) throw { forbidden: "no sevens" }; }';
+  const { json } = await ask(source, 'PUT', '/ledger/_design/rules', { validate_doc_update });
+  const told = await tercet(source, 'restore', file, '--database', 'ledger', '--document', 'd7');
+  expect(told).toEqual({ code: 1, text: expect.stringContaining('no sevens') });
+  await ask(source, 'DELETE', `/ledger/_design/rules?rev=${json.rev}`);
+});
+
+test('many databases go through a pipe with their settings, and are reported in one line', async () => {
+  const [from, to] = await Promise.all([harness.startNode(), harness.startNode()]);
+  const names = Array.from({ length: 40 }, (_, at) => `userdb-${at}`);
+  const put = (node: TestNode, path: string, body?: object) =>
+    fetch(`${node.url}/${path}`, { method: 'PUT', ...(body && { body: JSON.stringify(body) }) });
+  const fill = async (name: string) => {
+    await put(from, `${name}?strategy=multi-leader&resolver=text`);
+    await put(from, `${name}/_security`, { members: { names: [name] } });
+    await put(from, `${name}/note`, { name });
+  };
+  await Promise.all(names.map(fill));
+  // An interrupted restore leaves such a database behind.
+  await put(to, `${names[0]}?strategy=multi-leader&resolver=text`);
+  const pipe = '"$0" "$1" backup - --url "$2" | "$0" "$1" restore - --url "$3"';
+  const { stderr } = await promisify(execFile)('sh', [
+    '-c',
+    pipe,
+    process.execPath,
+    builtMain(),
+    from.url,
+    to.url,
+  ]);
+  expect(stderr).toContain('41 databases: 40 restored\n');
+  expect(stderr).not.toContain('userdb-');
+  for (const name of names) {
+    const read = async (path: string) => (await fetch(`${to.url}/${name}/${path}`)).json();
+    expect(await Promise.all(['note', '_security', '_replication'].map(read))).toMatchObject([
+      { name },
+      { members: { names: [name] } },
+      { resolver: 'text' },
+    ]);
+  }
+});
+
+test('a wrong file, a server that is no node and a release without backups get one sentence each', async () => {
+  const other = createServer((request, response) => {
+    if (request.url === '/_backup') response.writeHead(404).end('{"error":"not_found","reason":"missing"}');
+    else response.end('<html>');
+  });
+  await once(other.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://anna:100%@127.0.0.1:${(other.address() as AddressInfo).port}`;
+  const directory = await harness.temporaryDirectory();
+  const told = await Promise.all([
+    tercet({ url }, 'backup', join(directory, 'old')),
+    tercet({ url }, 'status'),
+    tercet(source, 'backup', directory),
+  ]);
+  other.close();
+  expect(told.map(({ text }) => text)).toEqual(
+    ['copy its data directory', 'it is no node', 'is a directory'].map((cause) =>
+      expect.stringMatching(`^tercet: .*${cause}.*\n$`),
+    ),
+  );
+});
