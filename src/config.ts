@@ -146,6 +146,19 @@ export interface NodeOptions {
   readonly limits?: Partial<AdjustableLimits>;
 }
 
+/** The options of `openNode`: a node in a program may also do without a folder, and without a port. */
+export type OpenOptions = Omit<NodeOptions, 'dataDirectory' | 'listen'> & {
+  /** See {@link NodeOptions.listen}. `false`: the node opens no port, and takes requests through its `fetch` alone. */
+  readonly listen?: string | false;
+} & (
+    | (Pick<NodeOptions, 'dataDirectory'> & { readonly memory?: false })
+    | {
+        /** For tests: the node keeps everything in memory, and its data is gone when it closes. */
+        readonly memory: true;
+        readonly dataDirectory?: undefined;
+      }
+  );
+
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -168,8 +181,12 @@ export interface TlsSettings {
 /** Options after {@link resolveOptions}: complete, and safe to start a node with. */
 export interface NodeSettings {
   readonly dataDirectory: string;
+  /** The node touches no file, and `dataDirectory` only says so. */
+  readonly isInMemory: boolean;
   readonly name: string;
   readonly listen: Address;
+  /** False: the node does not use `listen`. */
+  readonly isListening: boolean;
   /** All nodes that this one was told of, without itself. */
   readonly peers: readonly Peer[];
   readonly join: string | undefined;
@@ -207,19 +224,19 @@ const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
  * Fills in the defaults, and checks the rules between options.
  * @throws OptionsError
  */
-export function resolveOptions(options: NodeOptions): NodeSettings {
+export function resolveOptions(options: OpenOptions): NodeSettings {
   const name = options.name ?? 'n1';
   if (!isNodeName(name)) {
     throw new OptionsError(
       `"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`,
     );
   }
-  if (options.dataDirectory === '')
-    throw new OptionsError('The data directory (--data DIR) is empty: name one.');
   const settings: NodeSettings = {
-    dataDirectory: options.dataDirectory,
+    dataDirectory: checkedDirectory(options),
+    isInMemory: options.memory === true,
     name,
-    listen: parseAddress(options.listen ?? '127.0.0.1:5984'),
+    listen: parseAddress(options.listen === false ? '0' : (options.listen ?? '127.0.0.1:5984')),
+    isListening: options.listen !== false,
     peers: otherNodes(name, options.peers ?? {}),
     copy: options.copy,
     join: options.join && checkedNodeUrl(options.join, '--join'),
@@ -242,13 +259,26 @@ export function resolveOptions(options: NodeOptions): NodeSettings {
   return settings;
 }
 
+function checkedDirectory({ dataDirectory, memory = false }: OpenOptions): string {
+  if (dataDirectory === '') throw new OptionsError('The data directory (--data DIR) is empty: name one.');
+  if (memory === (dataDirectory !== undefined))
+    throw new OptionsError(
+      'A node keeps its data in one place: give either `dataDirectory` or `memory: true`.',
+    );
+  return dataDirectory ?? '(memory)';
+}
+
 function checkedTopology(topology: Topology): Topology {
   if (/^(all|ring|star:.+)$/.test(topology)) return topology;
   throw new OptionsError(`"${topology}" is no topology: use all, ring, or star:REGION (--topology).`);
 }
 
 /** A node that others can reach must be protected before it starts, not after somebody has found it. */
-function checkSafety({ copy, listen, admins, join, peers, secret }: NodeSettings): void {
+function checkSafety({ copy, isListening, listen, admins, join, peers, secret }: NodeSettings): void {
+  if (!isListening && (peers.length > 0 || join !== undefined))
+    throw new OptionsError(
+      'Peers reach a node at its port: leave out `listen: false`, or `peers` and `join`.',
+    );
   if (copy === 'new-cluster' && (peers.length > 0 || join !== undefined)) {
     throw new OptionsError(
       'A cluster of its own (--new-cluster) begins with one node: leave out --peers and --join, and add others with "tercet node add".',
@@ -346,7 +376,7 @@ function checkedNodeUrl(text: string, flag: string): string {
   );
 }
 
-function ownUrl(name: string, { advertise, join, peers = {} }: NodeOptions): string | undefined {
+function ownUrl(name: string, { advertise, join, peers = {} }: OpenOptions): string | undefined {
   if (join !== undefined && Object.keys(peers).length > 0) {
     throw new OptionsError(
       '--join is for a node that is added to a running cluster, --peers for one of its founders: keep one.',
@@ -357,7 +387,7 @@ function ownUrl(name: string, { advertise, join, peers = {} }: NodeOptions): str
   return listed === undefined ? undefined : checkedPeerUrl(name, listed);
 }
 
-function tlsSettings({ tlsCa, tlsCert, tlsKey, tlsOptional = false }: NodeOptions): TlsSettings {
+function tlsSettings({ tlsCa, tlsCert, tlsKey, tlsOptional = false }: OpenOptions): TlsSettings {
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     throw new OptionsError(
       'A certificate and its key belong together: give both --tls-cert FILE and --tls-key FILE.',

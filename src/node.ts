@@ -17,12 +17,14 @@ import { Cluster } from './cluster/cluster.ts';
 import { NodeDepartures } from './cluster/departures.ts';
 import { openCluster } from './cluster/open-cluster.ts';
 import { Pages } from './collaborate/pages.ts';
-import { type NodeOptions, type NodeSettings, resolveOptions } from './config.ts';
+import type { OpenOptions } from './config.ts';
+import { type NodeSettings, resolveOptions } from './config.ts';
 import type { Databases } from './database/databases.ts';
 import { DocumentRepair } from './database/document-repair.ts';
 import { NodeFunctions } from './functions/node-functions.ts';
 import { definitionsInUse } from './http/endpoints/views.ts';
 import { isWildcard, listen } from './http/listening.ts';
+import { InProcessClients, type InProcessFetch } from './http/server/in-process.ts';
 import { NodeIndexes } from './indexes/indexes.ts';
 import { openReplicas } from './leaderless/open-replicas.ts';
 import { OwnersUpkeep } from './leaderless/owners-upkeep.ts';
@@ -55,7 +57,7 @@ import { linkToPeers } from './wiring/links.ts';
 import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
-export { type LogLevel, type NodeOptions, OptionsError } from './config.ts';
+export { type LogLevel, type NodeOptions, type OpenOptions, OptionsError } from './config.ts';
 export type { Database } from './database/database.ts';
 export type { Databases } from './database/databases.ts';
 export { DataDirectoryError } from './store/data-directory.ts';
@@ -65,8 +67,14 @@ export interface TercetNode {
   readonly name: string;
   /**
    * Where the node listens, without a slash at the end. If the options ask for port 0, this has the port that the system chose.
+   * With `listen: false` it is `http://localhost`, which only {@link fetch} understands.
    */
   readonly url: string;
+  /**
+   * Answers a request as the node's port does, without a socket. It also mounts the node in a web framework.
+   * @example const { doc_count } = await (await node.fetch('/orders')).json();
+   */
+  readonly fetch: InProcessFetch;
   /** Its databases, for a program that embeds the node. */
   readonly databases: Databases;
   /**
@@ -86,7 +94,7 @@ export interface TercetNode {
  * @throws OptionsError when the options do not fit together or the port is taken; the message says what to do
  * @throws DataDirectoryError when the directory is in use, unreadable, damaged or of a newer version
  */
-export async function openNode(options: NodeOptions): Promise<TercetNode> {
+export async function openNode(options: OpenOptions): Promise<TercetNode> {
   checkNodeVersion(process.versions.node);
   const settings = resolveOptions(options);
   const parts = new Parts();
@@ -99,7 +107,7 @@ export async function openNode(options: NodeOptions): Promise<TercetNode> {
 }
 
 async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNode> {
-  const { dataDirectory, followerWrites, name, topology } = settings;
+  const { dataDirectory, followerWrites, isInMemory, name, topology } = settings;
   const log = createLog(settings.logLevel, name);
   const onDefect = (error: unknown) => log.error({ err: error }, 'a defect in replication');
   const ports = { self: name, log, onDefect, clock: systemClock, random: systemRandom, digest: digest128 };
@@ -201,7 +209,11 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   const written = new WrittenSettings({ ...ports, users });
   const access = await createNodeAccess(settings, { ...base, cluster, identity, written });
   const indexes = parts.add(
-    new NodeIndexes({ ...base, directory: join(dataDirectory, 'indexes'), usedIn: definitionsInUse }),
+    new NodeIndexes({
+      ...base,
+      directory: isInMemory ? undefined : join(dataDirectory, 'indexes'),
+      usedIn: definitionsInUse,
+    }),
   );
   const collaboration = new Pages({
     ...base,
@@ -223,10 +235,12 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   );
 
   // The port, and the parts that need it: the streams of peers arrive there, too.
-  let url = '';
+  const { fetch } = parts.add(new InProcessClients(app.server));
+  let url = 'http://localhost';
   const start = async () => {
+    if (!settings.isListening) return;
     url = await listen(app, settings);
-    followPlace(settings, addresses, onDefect);
+    if (!isInMemory) followPlace(settings, addresses, onDefect);
     // A certificate is for the name by which others know the node, which may differ from the address where it listens.
     ownUrl = settings.tls.cert === undefined ? url : (settings.advertise ?? url);
     if (!isWildcard(settings.listen.host)) addresses.listensAt(url);
@@ -243,5 +257,12 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   await parts.start();
   tellOfOpenPeers(peers(), log);
   log.info({ url, data: dataDirectory, peers: peerNames() }, 'listening');
-  return { name, url, databases, close: () => parts.close(), renewCertificates: () => certificates.renew() };
+  return {
+    name,
+    url,
+    fetch,
+    databases,
+    close: () => parts.close(),
+    renewCertificates: () => certificates.renew(),
+  };
 }

@@ -104,6 +104,13 @@ export async function openIdentity(context: IdentityContext): Promise<NodeIdenti
   return identity;
 }
 
+/** The identity of a node that has no directory in which it could remember one. */
+export async function passingIdentity(context: IdentityContext): Promise<NodeIdentity> {
+  const { cluster } = context.settings;
+  const clusterUuid = cluster === undefined ? await firstUuid(context) : uuidOf(cluster);
+  return { clusterUuid, cookieSecret: randomBytes(32).toString('hex') };
+}
+
 function copyText(directory: string, name: string, before: DirectoryPlace, isPutBackHere: boolean): string {
   const [what, danger] = isPutBackHere
     ? [

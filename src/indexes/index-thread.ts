@@ -22,7 +22,7 @@ answerQuestions<IndexQuestion>(async (question, giveSign) => {
     work = undefined;
     await opened.then((one) => one.close()).catch(() => undefined);
     if (failed.kind !== 'damaged') throw failed.error;
-    await discardPlainLevel(options.directory);
+    if (options.directory !== undefined) await discardPlainLevel(options.directory);
     throw new IndexClosed();
   }
 }, told);

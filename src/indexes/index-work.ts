@@ -83,7 +83,8 @@ interface Cursor {
 }
 
 export interface IndexWorkOptions {
-  readonly directory: string;
+  /** Undefined: the indexes are in memory. */
+  readonly directory: string | undefined;
   readonly limits: FunctionLimits;
 }
 

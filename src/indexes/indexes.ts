@@ -59,7 +59,7 @@ const unusedMsMax = 24 * 3_600_000;
 const attemptsMax = 25;
 
 export interface NodeIndexesOptions {
-  readonly directory: string;
+  readonly directory: string | undefined;
   readonly databases: Databases;
   readonly clock: Clock;
   /** Limits of users' functions. */

@@ -18,7 +18,8 @@ export type PlainLevel = ClassicLevel<Buffer, Buffer>;
 export type PlainSnapshot = ReturnType<PlainLevel['snapshot']>;
 
 /** @throws TercetError, and others, for failures that emptying the directory cannot repair */
-export async function openPlainLevel(directory: string): Promise<PlainLevel> {
+export async function openPlainLevel(directory: string | undefined): Promise<PlainLevel> {
+  if (directory === undefined) return openedInMemory();
   if (await hasGap(directory)) await discardPlainLevel(directory);
   try {
     return await openedAt(directory);
@@ -60,6 +61,14 @@ async function hasGap(directory: string): Promise<boolean> {
     if (records.some(({ brokenBefore }) => brokenBefore !== undefined)) return true;
   }
   return false;
+}
+
+async function openedInMemory(): Promise<PlainLevel> {
+  const { MemoryLevel } = await import('memory-level');
+  const level = new MemoryLevel<Buffer, Buffer>({ keyEncoding: 'buffer', valueEncoding: 'buffer' });
+  await level.open();
+  // Both have the interface of abstract-level. LevelDB adds the size of its files, and there are none here.
+  return Object.assign(level, { approximateSize: async () => 0 }) as unknown as PlainLevel;
 }
 
 async function openedAt(directory: string): Promise<PlainLevel> {

@@ -1,5 +1,13 @@
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Addresses } from '../cluster/addresses.ts';
-import { type NodeIdentity, openIdentity, rememberPlace, rememberSeparated } from '../cluster/identity.ts';
+import {
+  type NodeIdentity,
+  openIdentity,
+  passingIdentity,
+  rememberPlace,
+  rememberSeparated,
+} from '../cluster/identity.ts';
 import { askPeerUuid } from '../cluster/peer-questions.ts';
 import type { NodeSettings } from '../config.ts';
 import { Databases } from '../database/databases.ts';
@@ -11,10 +19,17 @@ import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import type { WriteRoutes } from '../services/strategy.ts';
 import { type Damage, type LevelStore, openLevelStore } from '../store/level-store.ts';
+import { createMemoryStore } from '../store/memory-store.ts';
+import type { Store } from '../store/store.ts';
 import { version } from '../version.ts';
 import { separate } from './separating.ts';
 
-export function openStore({ dataDirectory }: NodeSettings, log: Log): Promise<LevelStore> {
+type NodeStore = Store & Pick<LevelStore, 'identity'>;
+
+export async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Log): Promise<NodeStore> {
+  // A commit takes a turn of the event loop, so that a loop of writes lets timers run.
+  if (isInMemory)
+    return Object.assign(createMemoryStore({ sync: () => nextTurn() }), { identity: randomUUID() });
   return openLevelStore(dataDirectory, {
     createdBy: version,
     onDamage: (damage) => logDamage(log, damage),
@@ -30,7 +45,7 @@ function logDamage(log: Log, damage: Damage): void {
 
 interface Disk {
   readonly self: string;
-  readonly store: LevelStore;
+  readonly store: NodeStore;
   readonly log: Log;
 }
 
@@ -38,7 +53,8 @@ interface Disk {
 export async function identify(settings: NodeSettings, disk: Disk, trust: Trust): Promise<NodeIdentity> {
   const diskUuid = disk.store.identity;
   const askPeer = (url: string) => askPeerUuid(url, trust);
-  const identity = await openIdentity({ settings, directoryUuid: diskUuid, askPeer });
+  const open = settings.isInMemory ? passingIdentity : openIdentity;
+  const identity = await open({ settings, directoryUuid: diskUuid, askPeer });
   if (identity.mustSeparate === true) {
     await separate({ ...disk, diskUuid, databases: createDatabases(disk) });
     await rememberSeparated(settings, identity);

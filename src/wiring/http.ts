@@ -43,7 +43,7 @@ export function createNodeApp(
       isOpen: settings.admins.size === 0,
       storeHealth: () => store.health(),
       peerRefusals: () => [...refusals].map(([peer, reason]) => ({ peer, reason })),
-      diskRoom: () => diskRoom(settings.dataDirectory),
+      diskRoom: async () => (settings.isInMemory ? undefined : diskRoom(settings.dataDirectory)),
       storeDamage: () => {
         const { keys, mendedBytes } = store.damage();
         return { lost: keys.length, mendedBytes };

@@ -83,7 +83,7 @@ async function openAddresses(
     join === undefined
       ? undefined
       : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), trust));
-  if (asked !== undefined) await rememberLearned(settings, identity, asked);
+  if (asked !== undefined && !settings.isInMemory) await rememberLearned(settings, identity, asked);
   const learned = asked ?? identity.learned ?? [];
   if (join !== undefined && learned.length === 0) {
     throw new OptionsError(

@@ -6,7 +6,13 @@
 export const everywhere: readonly string[] = ['src/errors.ts', 'src/config.ts', 'src/strategies.ts'];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */
-export const wiring: readonly string[] = ['src/main.ts', 'src/node.ts', 'src/wiring/', 'src/cli/'];
+export const wiring: readonly string[] = [
+  'src/main.ts',
+  'src/node.ts',
+  'src/testing.ts',
+  'src/wiring/',
+  'src/cli/',
+];
 
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   document: [],
