@@ -14,6 +14,7 @@ import { readJsonText } from '../document/json-text.ts';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import { ContentFault, EndpointFault } from './endpoint.ts';
+import { movedDatabase, pathIn, redirectStatuses } from './redirects.ts';
 
 /** The address of a remote database, and the credentials for it. */
 export interface RemoteAddress {
@@ -68,20 +69,18 @@ class StaleConnection extends EndpointFault {
 
 export class HttpClient {
   readonly #address: RemoteAddress;
-  readonly #base: URL;
   readonly #idleMs: number;
-  readonly #agent: HttpAgent | HttpsAgent;
-  readonly #send: typeof httpRequest;
+  readonly #agents: { readonly plain: HttpAgent; readonly tls: HttpsAgent };
   readonly #trust: Trust;
+  /** The URL of the database. A redirect changes it for all later requests, because a streamed body cannot be sent twice. */
+  #base: URL;
 
   constructor(address: RemoteAddress, options: HttpClientOptions) {
-    const isTls = address.url.startsWith('https:');
     const settings = { keepAlive: true, maxSockets: options.connectionsMax, scheduling: 'lifo' } as const;
     this.#address = address;
     this.#base = new URL(address.url);
     this.#idleMs = options.idleMs;
-    this.#agent = isTls ? new HttpsAgent(settings) : new HttpAgent(settings);
-    this.#send = isTls ? httpsRequest : httpRequest;
+    this.#agents = { plain: new HttpAgent(settings), tls: new HttpsAgent(settings) };
     this.#trust = options.trust ?? systemTrust;
   }
 
@@ -135,33 +134,49 @@ export class HttpClient {
   }
 
   close(): void {
-    this.#agent.destroy();
+    this.#agents.plain.destroy();
+    this.#agents.tls.destroy();
   }
 
-  /** All requests of replication may be repeated. */
   async #exchange(request: RemoteRequest): Promise<IncomingMessage> {
-    try {
-      return await this.#attempt(request);
-    } catch (error) {
-      if (!(error instanceof StaleConnection)) throw error;
-      return this.#attempt(request);
+    for (let followed = 0; ; followed += 1) {
+      const base = this.#base;
+      const reply = await this.#send(base, request);
+      const { location } = reply.headers;
+      // Nodes do not redirect each other, and the proof of a node is for the address of its peer alone.
+      const isRedirect = redirectStatuses.has(reply.statusCode) && this.#address.prove === undefined;
+      if (!isRedirect || location === undefined) return reply;
+      reply.destroy();
+      this.#base = movedDatabase(base, { path: request.path, location, followed });
+      if (request.body !== undefined && !(request.body instanceof Uint8Array))
+        throw new EndpointFault('transient', 'unreachable', `${base} has moved to ${this.#base}`);
     }
   }
 
-  async #attempt(request: RemoteRequest): Promise<IncomingMessage> {
+  /** All requests of replication may be repeated. */
+  async #send(base: URL, request: RemoteRequest): Promise<IncomingMessage> {
+    try {
+      return await this.#attempt(base, request);
+    } catch (error) {
+      if (!(error instanceof StaleConnection)) throw error;
+      return this.#attempt(base, request);
+    }
+  }
+
+  async #attempt(base: URL, request: RemoteRequest): Promise<IncomingMessage> {
     request.signal.throwIfAborted();
     const body = request.body;
     const fixedLength = body instanceof Uint8Array ? { 'content-length': String(body.byteLength) } : {};
-    // The path is not built as a URL, because a URL would resolve a document called `..` to the parent path.
-    const path = `${this.#base.pathname}${request.path}`;
+    const path = pathIn(base, request.path);
+    const isTls = base.protocol === 'https:';
     const proof = this.#address.prove?.({ method: request.method, target: path });
-    const outgoing = this.#send({
+    const outgoing = (isTls ? httpsRequest : httpRequest)({
       ...this.#trust(),
-      host: this.#base.hostname.replace(/^\[|\]$/g, ''),
-      port: this.#base.port,
+      host: base.hostname.replace(/^\[|\]$/g, ''),
+      port: base.port,
       path,
       method: request.method,
-      agent: this.#agent,
+      agent: isTls ? this.#agents.tls : this.#agents.plain,
       headers: { ...this.#address.headers, ...request.headers, ...fixedLength, ...proof },
       signal: request.signal,
       timeout: this.#idleMs,
