@@ -123,6 +123,8 @@ export interface ReplicationEndpoint {
   verifyCheckpoint(id: string, signal: AbortSignal): Promise<void>;
   /** The sequence of the newest change, if this end reports it. */
   newestSequence(signal: AbortSignal): Promise<string | undefined>;
+  /** The design document `_design/{name}` as a JSON value; undefined when this end does not show one. */
+  readDesign(name: string, signal: AbortSignal): Promise<unknown>;
   readChanges(request: ChangesRequest, signal: AbortSignal): Promise<ChangesPage>;
   /** The given revisions that this end lacks. Documents that lack none are left out. */
   missingRevisions(named: WantedRevisions, signal: AbortSignal): Promise<WantedRevisions>;

@@ -126,6 +126,18 @@ export class HttpEndpoint implements ReplicationEndpoint {
     return sequence === undefined ? undefined : readSequence(sequence);
   }
 
+  async readDesign(name: string, signal: AbortSignal): Promise<unknown> {
+    const reply = await this.#client.json({
+      method: 'GET',
+      path: `/_design/${encodeURIComponent(name)}`,
+      signal,
+    });
+    // A gateway may offer a filter and hide its code. Reading the changes shows whether the filter exists.
+    if ([401, 403, 404].includes(reply.status)) return undefined;
+    this.#requireSuccess(reply, 'reading the filter');
+    return reply.body;
+  }
+
   async readChanges(request: ChangesRequest, signal: AbortSignal): Promise<ChangesPage> {
     const { selection, address } = this.#options;
     const { path, body } = changesRequest(this.#options, request);
@@ -246,7 +258,11 @@ function changesRequest(
   }
   if (selection.filter !== undefined) {
     query.set('filter', selection.filter.name);
-    for (const [name, value] of Object.entries(selection.filter.parameters)) query.set(name, value);
+    // A filter's parameter called `since` or `limit` must not steer the feed, which reads names in any case.
+    const reserved = new Set([...query.keys(), 'descending', 'last-event-id']);
+    for (const [name, value] of Object.entries(selection.filter.parameters)) {
+      if (!reserved.has(name.toLowerCase())) query.set(name, value);
+    }
   }
   return { path: `/_changes?${query}`, body: undefined };
 }

@@ -16,6 +16,7 @@ import {
   EndpointFault,
   type Fault,
   type Refusal,
+  type ReplicationEndpoint,
   type TransferChange,
   type TransferDocument,
 } from './endpoint.ts';
@@ -33,13 +34,14 @@ const batchBytesMax = 8_000_000;
 const goalsMax = 3;
 /**
  * A continuous replication writes no checkpoint while its source is quiet. So it checks the target's checkpoint this
- * often: a target that was created again or restored lacks everything, and no change would show that.
+ * often: a target that was created again or restored lacks everything, and no change would show that. It checks
+ * the source's filter function, too.
  */
 const targetCheckMs = 30_000;
 
 export interface JobOptions {
-  /** The id of the `_local` documents. */
-  readonly checkpointId: string;
+  /** The id of the `_local` documents. It changes with the source's filter function. */
+  readonly checkpointId: (source: ReplicationEndpoint, signal: AbortSignal) => Promise<string>;
   /** Called for every attempt, because the place where a database takes its writes may have changed. */
   readonly createEnds: () => Ends;
   readonly replicator: ReplicatorOptions;
@@ -82,6 +84,8 @@ export class ReplicationJob {
   #state: ReplicatorState;
   /** The ends of the present attempt, or of the last one. */
   #ends: Ends | undefined;
+  /** The id under which the present attempt has read its checkpoints. */
+  #checkpointId = '';
   #abort = new AbortController();
   #resolveEnded: (end: JobEnd) => void = () => undefined;
   #lastFault: Fault | undefined;
@@ -186,7 +190,7 @@ export class ReplicationJob {
   }
 
   async #readCheckpoints(signal: AbortSignal): Promise<Finding> {
-    const { checkpointId, createEnds, replicator } = this.#options;
+    const { createEnds, replicator } = this.#options;
     this.#ends?.close();
     this.#ends = createEnds();
     const { source, target } = this.#ends;
@@ -194,6 +198,8 @@ export class ReplicationJob {
     await target.open(signal);
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
+    const checkpointId = await this.#options.checkpointId(source, signal);
+    this.#checkpointId = checkpointId;
     const [onSource, onTarget] = await Promise.all([
       source.readCheckpoint(checkpointId, signal),
       target.readCheckpoint(checkpointId, signal),
@@ -206,7 +212,8 @@ export class ReplicationJob {
     this.#after(targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
-        await this.#openEnds.target.verifyCheckpoint(this.#options.checkpointId, this.#abort.signal);
+        await this.#openEnds.target.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
+        await this.#verifyFilter(this.#abort.signal);
       } catch (error) {
         // Other faults will show when they hinder the work.
         const isChanged = error instanceof EndpointFault && error.error === 'checkpoint_changed';
@@ -215,6 +222,17 @@ export class ReplicationJob {
       if (attempt === this.#state.attempt && this.#state.phase.kind === 'running')
         this.#checkTargetLater(attempt);
     });
+  }
+
+  /** Another filter function may want changes that this attempt has passed over. The next attempt reads them. */
+  async #verifyFilter(signal: AbortSignal): Promise<void> {
+    const { source } = this.#openEnds;
+    if ((await this.#options.checkpointId(source, signal)) === this.#checkpointId) return;
+    throw new EndpointFault(
+      'transient',
+      'checkpoint_changed',
+      `the filter in ${source.shownName} has changed`,
+    );
   }
 
   /** While this job writes a checkpoint, the changed one must not count as another replicator's. */
@@ -310,7 +328,9 @@ export class ReplicationJob {
    */
   async #writeCheckpoint(checkpoint: Checkpoint, signal: AbortSignal): Promise<Finding> {
     const { source, target } = this.#openEnds;
-    const { checkpointId } = this.#options;
+    const checkpointId = this.#checkpointId;
+    await this.#verifyFilter(signal);
+    signal.throwIfAborted();
     await target.writeCheckpoint(checkpointId, checkpoint, signal);
     // A database that is replicated into itself has only one checkpoint.
     if (source.identity !== target.identity) await source.writeCheckpoint(checkpointId, checkpoint, signal);

@@ -13,6 +13,7 @@ import type {
   ReplicatedRevision,
 } from '../database/model.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
+import { readJsonText } from '../document/json-text.ts';
 import { digestOf, generationOf, type Revision } from '../document/revision.ts';
 import { TercetError } from '../errors.ts';
 import { compileSelector } from '../query/selector.ts';
@@ -115,6 +116,11 @@ export class LocalEndpoint implements ReplicationEndpoint {
 
   async newestSequence(): Promise<string> {
     return this.#database().currentSequence();
+  }
+
+  async readDesign(name: string): Promise<unknown> {
+    const outcome = this.#database().read(`_design/${name}`);
+    return outcome.kind === 'found' ? readJsonText(outcome.document.body) : undefined;
   }
 
   async readChanges(request: ChangesRequest, signal: AbortSignal): Promise<ChangesPage> {

@@ -101,8 +101,8 @@ export function parseReplicationRequest(value: unknown): ReplicationRequest {
   };
 }
 
-/** The id of a replication's checkpoints. */
-export function checkpointIdOf(
+/** The id of a replication, as far as its request decides it; see checkpoint-id.ts. */
+export function replicationIdOf(
   request: ReplicationRequest,
   { localIdentity, digest }: { readonly localIdentity: string; readonly digest: Digest },
 ): string {

@@ -8,10 +8,11 @@
 
 import { TercetError } from '../errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
+import { checkpointIdOf } from './checkpoint-id.ts';
 import type { Fault, Refusal } from './endpoint.ts';
 import { createEnds, type EndsContext } from './ends.ts';
 import { type JobEnd, ReplicationJob } from './job.ts';
-import { checkpointIdOf, type ReplicationRequest } from './replication-request.ts';
+import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 /** The origin of a replication. */
 export type JobOrigin =
@@ -32,7 +33,6 @@ export type JobState = 'pending' | 'running' | 'crashing';
 /** A replication that runs, or waits to run. */
 export interface ScheduledJob {
   readonly id: string;
-  readonly checkpointId: string;
   readonly request: ReplicationRequest;
   readonly origin: JobOrigin;
   readonly addedAt: number;
@@ -103,7 +103,7 @@ export class Scheduler {
   /** The id of the job for a request. Equal requests have equal ids. */
   jobIdOf(request: ReplicationRequest): string {
     const suffix = `${request.continuous ? '+continuous' : ''}${request.createTarget ? '+create_target' : ''}`;
-    return checkpointIdOf(request, this.#options) + suffix;
+    return replicationIdOf(request, this.#options) + suffix;
   }
 
   /**
@@ -117,7 +117,6 @@ export class Scheduler {
     const now = this.#options.clock.now();
     const job: MutableJob = {
       id,
-      checkpointId: checkpointIdOf(request, this.#options),
       request,
       origin,
       addedAt: now,
@@ -200,7 +199,7 @@ export class Scheduler {
     const { request, origin } = job;
     const isAwaited = origin.kind === 'request' && !request.continuous;
     const running = new ReplicationJob({
-      checkpointId: job.checkpointId,
+      checkpointId: (source, signal) => checkpointIdOf(request, this.#options, source, signal),
       createEnds: () => createEnds(request, this.#options),
       replicator: {
         continuous: request.continuous,

@@ -1,0 +1,53 @@
+/**
+ * Names the checkpoints of a replication. A checkpoint claims that the target has every wanted change up to a sequence. That is
+ * true only for the filter function that chose the changes, for the users whose rights let them through, and from the sequence
+ * at which the replication began. So a replication that differs in one of these has checkpoints of its own.
+ */
+
+import { limits } from '../config.ts';
+import { canonicalJson } from '../document/canonical-json.ts';
+import type { Digest } from '../document/revision.ts';
+import { filterWish } from '../services/functions.ts';
+import type { ReplicationEndpoint } from './endpoint.ts';
+import { type EndSpec, type ReplicationRequest, replicationIdOf } from './replication-request.ts';
+import { isObject } from './transfer-document.ts';
+
+/** The id of the `_local` documents, for the filter function that the source has now. */
+export async function checkpointIdOf(
+  request: ReplicationRequest,
+  context: { readonly localIdentity: string; readonly digest: Digest },
+  source: ReplicationEndpoint,
+  signal: AbortSignal,
+): Promise<string> {
+  const id = replicationIdOf(request, context);
+  const code = await filterCode(request, source, signal);
+  const conditions = [code, request.since, userAt(request.source), userAt(request.target)];
+  if (conditions.every((condition) => condition === undefined)) return id;
+  return context.digest(Buffer.from(JSON.stringify([id, ...conditions])));
+}
+
+function userAt(end: EndSpec): string | undefined {
+  const login =
+    end.kind === 'remote' ? /^basic +(.+)/i.exec(end.headers.authorization ?? '')?.[1] : undefined;
+  return login && Buffer.from(login, 'base64').toString().split(':')[0];
+}
+
+async function filterCode(
+  { selection: { filter } }: ReplicationRequest,
+  source: ReplicationEndpoint,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if (filter === undefined || (filter.name.startsWith('_') && filter.name !== '_view')) return undefined;
+  const { design, kind, name } = filterWish(filter.name, filter.parameters.view);
+  const document = await source.readDesign(design, signal);
+  if (!isObject(document)) return undefined;
+  const path = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
+  const code = path.reduce<unknown>(
+    (value, member) => (isObject(value) ? value[member] : undefined),
+    document,
+  );
+  if (typeof code === 'string' && !/\b(?:require|this)\b/.test(code)) return code;
+  // The function may read any other member of its design document.
+  const members = Object.entries(document).filter(([member]) => !member.startsWith('_'));
+  return canonicalJson(Object.fromEntries(members), limits.jsonDepthMax);
+}
