@@ -23,7 +23,7 @@ const basic = (name: string, password: string): Credentials => ({
 });
 const cookieOf = (setCookie: string): Credentials => ({ ...nothing, cookie: setCookie.split(';')[0] });
 
-async function openAccess(admins: Record<string, string> = { root: 'toor' }) {
+async function openAccess(admins: Record<string, string> = { root: 'toor' }, catchUp?: () => Promise<void>) {
   const clock = testClock();
   const users = new Map<string, DocumentRevision>();
   let writes = 0;
@@ -35,6 +35,7 @@ async function openAccess(admins: Record<string, string> = { root: 'toor' }) {
     clock,
     hashIterations,
     sessionMs: 600_000,
+    ...(catchUp && { catchUp }),
   });
   const setUser = async (name: string, password: string, roles: readonly string[] = []) => {
     const id = `org.couchdb.user:${name}`;
@@ -245,6 +246,26 @@ describe('sessions', () => {
     const { access: changed } = await openAccess({ root: 'another' });
     const { setCookie: ofAdmin } = await access.openSession('root', 'toor', 'a');
     expect(changed.authenticate(cookieOf(ofAdmin))).toMatchObject({ by: 'anonymous' });
+  });
+
+  test('a cookie counts before the password of somebody else, until it has expired', async () => {
+    const { access, clock, setUser } = await openAccess();
+    await setUser('anna', 'x');
+    const { cookie } = cookieOf((await access.openSession('anna', 'x', 'a')).setCookie);
+    const both = { ...basic('root', 'toor'), cookie };
+    expect(await access.authenticate(both)).toMatchObject({ name: 'anna', isAdmin: false });
+    clock.advance(601_000);
+    expect(await access.authenticate(both)).toMatchObject({ name: 'root' });
+  });
+
+  test('a cookie counts at a node that has not heard of its user yet', async () => {
+    const { access, setUser, users } = await openAccess();
+    await setUser('anna', 'x');
+    const behind = await openAccess(undefined, async () => {
+      for (const [id, user] of users) behind.users.set(id, user);
+    });
+    const { setCookie } = await access.openSession('anna', 'x', 'a');
+    expect(await behind.access.authenticate(cookieOf(setCookie))).toMatchObject({ name: 'anna' });
   });
 
   test('wrong passwords open none', async () => {

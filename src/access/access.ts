@@ -1,7 +1,7 @@
 /**
  * Finds out who sends a request, and checks it.
  *
- * A request may carry a peer's proof, a name and password (Basic), or a session cookie, looked at in this order. A
+ * A request may carry a peer's proof, a session cookie, or a name and password (Basic), looked at in this order. A
  * request without any is anonymous, or an admin while the node has no admins at all. Wrong credentials are refused,
  * not ignored. An expired or forged cookie is ignored, as in CouchDB, so that signing in again works.
  */
@@ -100,13 +100,19 @@ export async function createAccess(context: AccessContext): Promise<Access> {
     hash: (password) => slowWork.run({ kind: 'familiar' }, () => hash(password)),
   });
   const byCookie = (credentials: Credentials) => accountOfCookie(credentials, cookies, accounts.find, clock);
+  const client = (credentials: Credentials, session: { readonly account: Account } | undefined) => {
+    if (session !== undefined) return principalOf(session.account, 'cookie');
+    const basic = parseBasic(credentials.authorization);
+    return basic === undefined ? withoutCredentials : logins.check(basic, credentials.remoteAddress, 'basic');
+  };
   return {
     authenticate(credentials) {
       if (credentials.peerProof !== undefined && proofs !== undefined) return provenPeer(credentials, proofs);
-      const basic = parseBasic(credentials.authorization);
-      if (basic !== undefined) return logins.check(basic, credentials.remoteAddress, 'basic');
       const session = byCookie(credentials);
-      return session === undefined ? withoutCredentials : principalOf(session.account, 'cookie');
+      // Another node may have signed the cookie for a user, or a password, that has not reached this node yet.
+      const mayBeNew = session === undefined && cookies.read(credentials.cookie, clock.now()) !== undefined;
+      if (!mayBeNew || context.catchUp === undefined) return client(credentials, session);
+      return context.catchUp().then(() => client(credentials, byCookie(credentials)));
     },
     async openSession(name, password, remoteAddress) {
       const principal = await logins.check({ name, password }, remoteAddress, 'cookie');
