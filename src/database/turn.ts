@@ -222,9 +222,9 @@ export class Turn {
     return this.#context.willNameBlob(blob);
   }
 
-  /** Whether this turn changes the document. */
-  touches(id: string): boolean {
-    return this.#heads.has(id);
+  /** The last sequence that was used. Each change of a document takes the next one. */
+  get lastSequence(): number {
+    return this.#lastSequence;
   }
 
   /** Whether the functions that are in force now have passed this write; see validation.ts. */

@@ -3,6 +3,7 @@ import type { DocumentEdit } from '../../database/model.ts';
 import type { Turn } from '../../database/turn.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { type Digest, digestOf, generationOf, type Revision } from '../../document/revision.ts';
+import { nodeOf } from '../../document/revision-graph.ts';
 import { pathOf } from '../../document/revision-path.ts';
 import { derivedTombstone, hasDerivedForm } from '../../document/tree-projection.ts';
 import { assert } from '../../errors.ts';
@@ -21,7 +22,7 @@ export function loggedRevision(
 ): readonly LoggedRevision[] {
   const head = turn.head(id);
   assert(head !== undefined, 'a written document has a head');
-  const node = head.graph.nodes.find((candidate) => candidate.revision === revision);
+  const node = nodeOf(head.graph, revision);
   // A derived tombstone is not stored beside its merge. But it may bring the way back of the branch that it ends.
   if (node === undefined && path !== undefined && hasDerivedForm(revision))
     return [{ id, revision, path, deleted: true, attachments: [], body: emptyBody }];

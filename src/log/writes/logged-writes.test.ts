@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
+import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
 import type { WriteReceipt } from '../../database/writes.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 
@@ -38,6 +38,39 @@ describe('Writes through a log', () => {
     expect(outcomes.map((outcome) => outcome.kind)).toEqual(['written', 'written', 'failed']);
     await log.settled();
     expect(bodyValue(ledger, 'x')).toEqual({ n: 1 });
+  });
+
+  it('need as many entries for revisions of one document as for as many documents', async () => {
+    const { ledger, log } = await opened();
+    const entriesOf = async (writing: () => Promise<unknown>) => {
+      const before = log.entries.length;
+      await writing();
+      return log.entries.length - before;
+    };
+    const numbers = Array.from({ length: 300 }, (_, n) => n);
+    const sides = numbers.map((n) => arrival('wide', 2, [`side${n}`, 'root']));
+    const chain = numbers.map((n) => arrival('long', n + 2, [`step${n + 1}`, `step${n}`], { n }));
+    const ends = sides.slice(1).map(({ revision }) => edit('wide', {}, revision, true));
+    const usual = await entriesOf(() => ledger.edit(numbers.map((n) => edit(`other-${n}`, {}))));
+    expect(await entriesOf(() => ledger.insert(sides))).toBe(usual);
+    expect(await entriesOf(() => ledger.insert(chain))).toBe(usual);
+    expect(await entriesOf(() => ledger.edit(ends))).toBe(usual);
+    await log.settled();
+    expect([ledger.openConflicts(), bodyValue(ledger, 'long')]).toEqual([0, { n: 299 }]);
+    const follower = await openReplica();
+    await applyInBatches(follower, log.entries, [3]);
+    expect(await feedOf(follower.databases.get('ledger'))).toEqual(await feedOf(ledger));
+  });
+
+  it('log no further revisions of a document once an entry of their request has failed', async () => {
+    const { ledger, log } = await opened();
+    const { answer, entries } = log;
+    const before = entries.length;
+    log.answer = (entry, rule) =>
+      ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
+    const sides = Array.from({ length: 600 }, (_, n) => arrival('wide', 1, [`side${n}`]));
+    await expect(ledger.insert(sides)).rejects.toMatchObject({ writeOutcome: 'unknown' });
+    expect(entries.length - before).toBe(1);
   });
 
   it('make the same revisions, sequences and tokens on every replica, however entries are batched', async () => {

@@ -96,7 +96,7 @@ export class LoggedWrites implements Writes {
       check: (edits) => this.#checkEach(edits),
       log: (revisions, options, unlock) => this.#logEntry(revisions, options, unlock),
       barrier: () => context.log.barrier(),
-      alone: async (edit, options) => (await this.#inRounds([edit], options, this.#checkEdit))[0]!,
+      alone: async (edit, options) => (await this.#writeAll([edit], options, this.#checkEdit))[0]!,
     });
   }
 
@@ -105,7 +105,7 @@ export class LoggedWrites implements Writes {
     if (options.onBehalfOf !== undefined && !log.isLeading) return forward(edits, options);
     const [edit] = edits;
     if (edit === undefined || edits.length !== 1 || edit.body.length > GATHERED_BODY_BYTES)
-      return this.#inRounds(edits, options, this.#checkEdit);
+      return this.#writeAll(edits, options, this.#checkEdit);
     return this.#gathered.edit(edit, options).then((outcome) => [outcome]);
   }
 
@@ -175,13 +175,14 @@ export class LoggedWrites implements Writes {
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
-    return this.#inRounds(revisions, options, (turn, arrival) => {
+    return this.#writeAll(revisions, options, (turn, arrival) => {
+      const { lastSequence } = turn;
       const { outcome, keptBy } =
         options.onOvertaken === undefined
           ? { outcome: applyReplicated(turn, arrival, this.#settings()), keptBy: undefined }
           : applyLate(turn, arrival, this.#settings());
       // A revision that is known already need not be logged again.
-      const isNews = outcome.kind === 'written' && turn.touches(arrival.id);
+      const isNews = outcome.kind === 'written' && turn.lastSequence > lastSequence;
       if (!isNews) return { outcome, logged: [] };
       if (keptBy !== undefined)
         options.onOvertaken?.({ id: arrival.id, revision: arrival.revision, keptBy: keptBy.revision });
@@ -312,17 +313,14 @@ export class LoggedWrites implements Writes {
     await this.#context.log.barrier();
   }
 
-  /**
-   * Makes the writes of one request in rounds, each document at most once in a round. The second write of a document is checked
-   * against the result of the first one, which locks the document until it is applied.
-   */
-  async #inRounds<Write extends AnyWrite>(
+  /** Makes the writes of one request, in their order. The second write of a document is checked against the result of the first. */
+  async #writeAll<Write extends AnyWrite>(
     writes: readonly Write[],
     options: WriteOptions,
     check: (turn: Turn, write: Write) => Checked,
   ): Promise<EditOutcome[]> {
     const outcomes: EditOutcome[] = new Array(writes.length);
-    let left = writes.map((write, place) => ({ write, place }));
+    const placed = writes.map((write, place) => ({ write, place }));
     let isBegun = false;
     const logPart = async (part: readonly Placed<Write>[]) => {
       const logged = await this.#logChecked(options, (turn) =>
@@ -336,11 +334,7 @@ export class LoggedWrites implements Writes {
       return { result: undefined, logged };
     };
     try {
-      while (left.length > 0) {
-        const later: Placed<Write>[] = [];
-        await this.#inTurns(firstOfEach(left, later), options, logPart);
-        left = later;
-      }
+      await this.#inTurns(placed, options, logPart);
       // A refusal needs proof that this node leads: a leader that was replaced without knowing would judge by old data.
       if (outcomes.some((outcome) => outcome.kind === 'failed')) await this.#context.log.barrier();
     } catch (cause) {
@@ -361,10 +355,17 @@ export class LoggedWrites implements Writes {
     const { ack, log, tellsApplied } = this.#context;
     const until = tellsApplied === true ? 'applied' : 'acknowledged';
     const parts: Promise<void>[] = [];
+    const unacknowledged = new Set<string>();
     let hasFailed = false;
     for (const part of inParts(writes, ({ write }) => [write])) {
       if (parts.length > 0) await nextTurn();
-      const ids = part.map(({ write }) => write.id);
+      const ids = [...new Set(part.map(({ write }) => write.id))];
+      // A part that is not acknowledged keeps its locks. The request has to fail then, and must not wait for these locks.
+      if (ids.some((id) => unacknowledged.has(id))) {
+        await Promise.allSettled(parts);
+        unacknowledged.clear();
+      }
+      for (const id of ids) unacknowledged.add(id);
       const bytes = part.reduce((sum, { write }) => sum + write.body.length, 0);
       // A write waits for room before it locks ids, so that no write waits for room while it holds an id.
       const leave = await log.roomFor(bytes, ack(), options);
@@ -443,20 +444,5 @@ export class LoggedWrites implements Writes {
 
   #settings() {
     return this.#context.database.applySettings();
-  }
-}
-
-/** Yields the first write of each document, and adds the others to `later`. */
-function* firstOfEach<Write extends AnyWrite>(
-  writes: readonly Placed<Write>[],
-  later: Placed<Write>[],
-): Generator<Placed<Write>> {
-  const ids = new Set<string>();
-  for (const item of writes) {
-    if (ids.has(item.write.id)) later.push(item);
-    else {
-      ids.add(item.write.id);
-      yield item;
-    }
   }
 }
