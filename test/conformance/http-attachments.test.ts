@@ -112,6 +112,16 @@ test('an empty content and a compressed one are what they say', async () => {
   expect((await app.request('GET', `${db}/b/x`)).text).toBe('plain');
 });
 
+test('Content-MD5 of a compressed content may be that of the bytes sent, or of the content', async () => {
+  const sent = gzipSync('hello');
+  const put = async (id: string, digest: string) =>
+    (await app.request('PUT', `${db}/${id}/x`, sent, { 'content-encoding': 'gzip', 'content-md5': digest }))
+      .status;
+  expect([await put('a', md5(sent)), await put('b', md5('hello')), await put('c', md5('other'))]).toEqual([
+    201, 201, 400,
+  ]);
+});
+
 test('a content that is not what Content-MD5 says is refused', async () => {
   expect((await app.request('PUT', `${db}/a/x`, 'hello', { 'content-md5': md5('other') })).status).toBe(400);
   expect((await app.request('PUT', `${db}/a/x`, 'hello', { 'content-md5': md5('hello') })).status).toBe(201);

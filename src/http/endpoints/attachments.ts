@@ -2,11 +2,12 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
+import type { AttachmentEdit, BlobReference, DocumentRevision } from '../../database/model.ts';
 import { checkAttachmentName, checkContentType, isContentType } from '../../document/attachment-input.ts';
 import { type AttachmentStub, checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/revision.ts';
 import { failure } from '../../errors.ts';
+import { inflated, MeasuredContent } from '../../runtime/gzip-content.ts';
 import { contentOf, requireReader } from '../documents/document-answer.ts';
 import {
   admit,
@@ -15,7 +16,7 @@ import {
   revisionParameter,
   writtenRevision,
 } from '../documents/document-input.ts';
-import { streamBody } from '../exchange/body.ts';
+import { isGzip, streamSentBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendError, sendJson, sendNotModified, writeHead } from '../exchange/respond.ts';
 import { StreamedAnswer } from '../exchange/streamed-answer.ts';
@@ -116,13 +117,7 @@ export async function putAttachment(
   await database.readable(target.id);
   const document = documentToChange(exchange, database, { id: target.id, base });
   await admitChange(exchange, database, { id: target.id, document, base });
-  const { attachmentBytesMax } = exchange.services.http.limits;
-  const content = streamBody(exchange, attachmentBytesMax);
-  const blob = await database.storeBlob(content, attachmentBytesMax, exchange.writeOptions);
-  const md5 = exchange.header('content-md5');
-  if (md5 !== undefined && `md5-${md5}` !== blob.digest) {
-    throw failure('bad_request', 'The content does not have the digest that Content-MD5 says.');
-  }
+  const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
   const change = {
     id: target.id,
@@ -131,6 +126,19 @@ export async function putAttachment(
     attachments: [...kept, { kind: 'stored', name, contentType, blob }],
   } as const;
   await saveChange(exchange, database, change, 201);
+}
+
+/** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */
+async function storeContent(exchange: Exchange, database: Database): Promise<BlobReference> {
+  const { attachmentBytesMax } = exchange.services.http.limits;
+  const isCompressed = isGzip(exchange);
+  const sent = streamSentBody(exchange, attachmentBytesMax);
+  const compressed = isCompressed ? new MeasuredContent(sent) : undefined;
+  const content = compressed === undefined ? sent : inflated(compressed);
+  const blob = await database.storeBlob(content, attachmentBytesMax, exchange.writeOptions);
+  const md5 = exchange.header('content-md5');
+  if (md5 === undefined || [blob.digest, compressed?.digest()].includes(`md5-${md5}`)) return blob;
+  throw failure('bad_request', 'The content does not have the digest that Content-MD5 says.');
 }
 
 export async function deleteAttachment(

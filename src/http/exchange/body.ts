@@ -107,10 +107,18 @@ export function streamBody(
   tooLong = () => failure('too_large'),
 ): AsyncIterable<Uint8Array> {
   const compressed = isGzip(exchange);
+  const sent = streamSentBody(exchange, bytesMax, tooLong);
+  return compressed ? inflated(sent) : sent;
+}
+
+/** As streamBody, without decompressing. */
+export function streamSentBody(
+  exchange: Exchange,
+  bytesMax: number,
+  tooLong = () => failure('too_large'),
+): AsyncIterable<Uint8Array> {
   startReading(exchange, bytesMax, tooLong);
-  const raw =
-    exchange.heldBody === undefined ? arriving(exchange, bytesMax, tooLong) : arrived(exchange.heldBody);
-  return compressed ? inflated(raw) : raw;
+  return exchange.heldBody === undefined ? arriving(exchange, bytesMax, tooLong) : arrived(exchange.heldBody);
 }
 
 /** Cuts the connection soon if an unread body goes on arriving. */
@@ -172,7 +180,7 @@ export function inflate(bytes: Uint8Array, bytesMax: number): Promise<Buffer> {
   });
 }
 
-function isGzip(exchange: Exchange): boolean {
+export function isGzip(exchange: Exchange): boolean {
   const encoding = exchange.header('content-encoding');
   if (encoding === undefined || encoding === 'identity') return false;
   if (encoding === 'gzip' || encoding === 'x-gzip') return true;
