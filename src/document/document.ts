@@ -253,7 +253,7 @@ export interface RenderOptions {
   readonly stamp?: boolean;
   /** Whether to show `_parents`, if the revision is a merge. */
   readonly parents?: boolean;
-  /** The greatest number of revisions in `_revisions`. */
+  /** The greatest number of revisions in `_revisions` and `_revs_info`. */
   readonly revisionsMax?: number;
 }
 
@@ -280,7 +280,9 @@ export function documentParts(document: RenderableDocument, options: RenderOptio
     head += `,"_revisions":${JSON.stringify({ start, ids: ids.slice(0, options.revisionsMax) })}`;
   }
   if (document.revisionsInfo !== undefined) {
-    const rows = document.revisionsInfo.map(({ revision, status }) => ({ rev: revision, status }));
+    const rows = document.revisionsInfo
+      .slice(0, options.revisionsMax)
+      .map(({ revision, status }) => ({ rev: revision, status }));
     head += `,"_revs_info":${JSON.stringify(rows)}`;
   }
   if (document.conflicts !== undefined) head += `,"_conflicts":${JSON.stringify(document.conflicts)}`;

@@ -88,6 +88,21 @@ describe.each(strategyNames)('a %s database of three nodes', (strategy) => {
     }
   });
 
+  test('lists no more revisions than a lowered `_revs_limit`', async () => {
+    const path = `/short-${strategy}`;
+    await create(path.slice(1), strategy, urls);
+    const docs = [{ _id: 'old', _revisions: { start: 8, ids: [...'hgfedcba'] } }];
+    await ok(first, 'POST', `${path}/_bulk_docs`, { docs, new_edits: false });
+    await ok(first, 'PUT', `${path}/_revs_limit`, 3);
+    await expect.poll(() => ok(first, 'GET', `${path}/_revs_limit`), { timeout: 15_000 }).toBe(3);
+    const _revisions = { start: 8, ids: [...'hgf'] };
+    expect(await ok(first, 'GET', `${path}/old?revs=true`)).toMatchObject({ _revisions });
+    expect(await ok(first, 'GET', `${path}/old?revs=true&open_revs=all`)).toMatchObject([
+      { ok: { _revisions } },
+    ]);
+    expect((await ok(first, 'GET', `${path}/old?revs_info=true`))._revs_info).toHaveLength(3);
+  });
+
   test('gives back what was written', async () => {
     const { rev } = await ok(first, 'PUT', `/${name}/written`, { text: 'é😀', list: [1, null, { a: true }] });
     expect(rev).toMatch(/^1-/);

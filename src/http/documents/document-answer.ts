@@ -46,17 +46,29 @@ export function renderForReader(
   database: Database,
   document: DocumentRevision,
 ): Uint8Array {
-  return throughHooks(exchange, database, renderDocument(document, originShown(exchange, document)));
+  return throughHooks(
+    exchange,
+    database,
+    renderDocument(document, historyShown(exchange, database, document)),
+  );
 }
 
 /**
  * A revision that is read with its history, as replicators do, also shows when it was made. Nodes also tell each other the
  * parents of a merge; earlier versions neither ask for them nor send them.
+ *
+ * Clients see a lowered `_revs_limit` at once, although the stored history is stemmed later. The parent is always listed: a
+ * replica that has it as a leaf would otherwise see a conflict.
  */
-function originShown({ principal, query }: Exchange, { path }: DocumentRevision): RenderOptions {
-  if (path === undefined) return nothingMore;
-  const isForPeer = principal.isPeer && query.get('origin') === 'true';
-  return { stamp: isForPeer || query.get('coordinator') === 'client', parents: isForPeer };
+export function historyShown(
+  { principal, query }: Exchange,
+  database: Database,
+  { path, revisionsInfo }: DocumentRevision,
+): RenderOptions {
+  if (path === undefined && revisionsInfo === undefined) return nothingMore;
+  if (principal.isPeer) return query.get('origin') === 'true' ? { stamp: true, parents: true } : nothingMore;
+  if (query.get('coordinator') === 'client') return { stamp: path !== undefined };
+  return { revisionsMax: Math.max(2, database.revisionsLimit()) };
 }
 
 const nothingMore: RenderOptions = {};
@@ -122,7 +134,7 @@ export function writeStubbed(
     answer.bytes(renderForReader(exchange, database, document));
     return;
   }
-  const { head, rest } = documentParts(document, originShown(exchange, document));
+  const { head, rest } = documentParts(document, historyShown(exchange, database, document));
   answer.text(head);
   answer.bytes(rest);
 }
@@ -172,7 +184,7 @@ async function writeWithContent(exchange: Exchange, database: Database, writing:
     throughHooks(
       exchange,
       database,
-      renderDocument(document, { attachmentData: markers, ...originShown(exchange, document) }),
+      renderDocument(document, { attachmentData: markers, ...historyShown(exchange, database, document) }),
     ),
   );
   const places = wanted

@@ -13,6 +13,7 @@ import {
   contentOf,
   contentsFor,
   type DocumentView,
+  historyShown,
   throughHooks,
   withoutHiddenPath,
   writeStubbed,
@@ -69,7 +70,10 @@ export async function writeRelated(
   const { answer } = parts;
   const wanted = contentsFor(document, view);
   const following = new Set(wanted.map((attachment) => attachment.name));
-  const json = renderDocument(withoutHiddenPath(document, view), { following });
+  const json = renderDocument(withoutHiddenPath(document, view), {
+    following,
+    ...historyShown(exchange, database, document),
+  });
   parts.begin([jsonHeader]);
   answer.bytes(throughHooks(exchange, database, json));
   for (const attachment of wanted) {
