@@ -47,7 +47,13 @@ import type {
 import { OtherFeeds } from './other-feeds.ts';
 import { proposedByEdit, proposedByReplication } from './proposals.ts';
 import { type PurgeRecord, purgeRecords } from './purge-records.ts';
-import { type DifferenceOptions, openRevisions, readDocument, revisionsDifference } from './reads.ts';
+import {
+  type DifferenceOptions,
+  type OpenOptions,
+  openRevisions,
+  readDocument,
+  revisionsDifference,
+} from './reads.ts';
 import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
@@ -146,7 +152,7 @@ export class Database {
   readOpenRevisions(
     id: string,
     wanted: 'all' | readonly string[],
-    options: { readonly latest?: boolean; readonly path?: boolean } = {},
+    options: OpenOptions = {},
   ): OpenRevision[] {
     return [...this.openRevisions(id, wanted, options)];
   }
@@ -155,7 +161,7 @@ export class Database {
   openRevisions(
     id: string,
     wanted: 'all' | readonly string[],
-    options: { readonly latest?: boolean; readonly path?: boolean } = {},
+    options: OpenOptions = {},
   ): Iterable<OpenRevision> {
     this.#mustExist();
     return openRevisions(this.#context, id, wanted, options);

@@ -40,10 +40,13 @@ export function settle(
  * that.
  */
 export function forgetBodies(turn: Turn, head: Head, before: RevisionGraph, now: RevisionGraph): void {
+  // The remaining nodes keep their order, so one pass over both graphs finds the others.
+  let kept = 0;
   for (const { stored, revision } of before.nodes) {
-    const gone = stored && revision !== head.winner && nodeOf(now, revision) === undefined;
-    if (gone) turn.setBody(head.id, revision, undefined);
+    if (now.nodes[kept]?.revision === revision) kept += 1;
+    else if (stored && revision !== head.winner) turn.setBody(head.id, revision, undefined);
   }
+  assert(kept === now.nodes.length, 'the graph has only lost nodes');
 }
 
 /** Moves bodies so that the winner's is in the head, and every other stored one in its own record. */

@@ -10,7 +10,7 @@ import {
   pathOf,
   pathOfDerived,
 } from '../document/revision-path.ts';
-import { treeLeaves } from '../document/tree-projection.ts';
+import { mergedParentOf, treeLeaves } from '../document/tree-projection.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds } from '../store/keys.ts';
@@ -83,6 +83,16 @@ export function withConflicts(context: DocumentContext, record: Uint8Array, id: 
   return describe(context, head, head.winner, head, { conflicts: true });
 }
 
+export interface OpenOptions {
+  readonly latest?: boolean;
+  readonly path?: boolean;
+  /**
+   * Keeps the last head between calls, for a caller that asks for many revisions of one document. The caller must drop it
+   * whenever other work has run.
+   */
+  readonly last?: { head?: Head | undefined } | undefined;
+}
+
 /**
  * Reads each revision when the caller asks for it, because a document may have many large ones. A revision that was
  * replaced and compacted in the meantime is missing.
@@ -91,9 +101,11 @@ export function* openRevisions(
   context: DocumentContext,
   id: string,
   wanted: 'all' | readonly string[],
-  options: { readonly latest?: boolean; readonly path?: boolean },
+  options: OpenOptions,
 ): Generator<OpenRevision> {
-  const source = { id, head: headOf(context, id) };
+  const { last } = options;
+  const source = { id, head: last?.head?.id === id ? last.head : headOf(context, id) };
+  if (last !== undefined) last.head = source.head;
   const revisions =
     source.head === undefined ? wanted : revisionsToOpen(context, source.head, wanted, options);
   if (revisions === 'all') return;
@@ -203,9 +215,9 @@ function derivedParent(
   graph: RevisionGraph,
   revision: Revision,
 ): Revision | undefined {
-  if (graph.nodes.length === 1) return undefined;
-  const leaf = treeLeaves(graph, context.digest).find((candidate) => candidate.revision === revision);
-  return leaf?.derivedFrom;
+  const parent = mergedParentOf(graph, revision, context.digest);
+  // A branch that goes on in the tree has no tombstone.
+  return parent && graph.nodes.some(({ parents }) => parents[0] === parent) ? undefined : parent;
 }
 
 function describe(

@@ -17,6 +17,8 @@ export function stem(graph: RevisionGraph, limit: number): RevisionGraph {
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
   const oldest = graph.nodes.at(-1)!;
   if (generationOf(newest.revision) - generationOf(oldest.revision) < limit) return graph;
+  const isChain = graph.leaves.length === 1 && graph.nodes.every(({ parents }) => parents.length < 2);
+  if (isChain) return { nodes: graph.nodes.slice(0, limit), leaves: graph.leaves };
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
   const distances = new Map<Revision, number>();
   const kept = graph.nodes.filter((node) => {

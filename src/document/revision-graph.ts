@@ -21,7 +21,7 @@
  */
 
 import { assert } from '../errors.ts';
-import { compareRevisions, normalizedParents, type Revision } from './revision.ts';
+import { compareRevisions, generationOf, normalizedParents, type Revision } from './revision.ts';
 import { compareLeaves } from './winner.ts';
 
 export interface RevisionNode {
@@ -107,6 +107,27 @@ export function addRevision(graph: RevisionGraph, added: RevisionNode): AddResul
   return { graph: grown, outcome: rest === leaves ? 'new_branch' : 'new_leaf' };
 }
 
+/**
+ * Adds revisions that the graph lacks, each the child of the next. The result is that of a {@link union}, which would compare
+ * all nodes of a large graph.
+ */
+export function addBranch(
+  graph: RevisionGraph,
+  [newest, ...ancestors]: readonly RevisionNode[],
+): RevisionGraph {
+  assert(newest !== undefined, 'a branch has a revision');
+  const grown = addRevision(graph, newest).graph;
+  const pieces: (readonly RevisionNode[])[] = [];
+  let from = 0;
+  for (const ancestor of ancestors) {
+    const place = placeIn(grown.nodes, ancestor, compareByRevision);
+    pieces.push(grown.nodes.slice(from, place), [ancestor]);
+    from = place;
+  }
+  const nodes = emptyGraph.nodes.concat(...pieces, grown.nodes.slice(from));
+  return { nodes, leaves: leavesWithout(grown, ancestors.at(-1)?.parents ?? []) };
+}
+
 /** The knowledge of two replicas together. Returns `a` itself when `b` adds nothing. */
 export function union(a: RevisionGraph, b: RevisionGraph): RevisionGraph {
   if (b.nodes.length === 0) return a;
@@ -164,7 +185,11 @@ export function indexOfRevision(nodes: readonly RevisionNode[], revision: Revisi
  * it.
  */
 export function isNamedAsParent(nodes: readonly RevisionNode[], place: number, revision: Revision): boolean {
-  for (let i = place - 1; i >= 0; i--) {
+  if (place === 0) return false;
+  // The sides of a conflict often have one generation, so the search leaves that generation out.
+  const generation = generationOf(revision);
+  const higher = placeIn(nodes, generation, (node) => generation - generationOf(node.revision));
+  for (let i = higher - 1; i >= 0; i--) {
     if (nodes[i]!.parents.includes(revision)) return true;
   }
   return false;
@@ -174,17 +199,17 @@ function compareByRevision(a: RevisionNode, b: RevisionNode): number {
   return compareRevisions(b.revision, a.revision);
 }
 
-/** The position of a node in a list that is sorted by `compare`. */
-function placeIn(
+/** The position of a value in a list that is sorted by `compare`. */
+function placeIn<Value>(
   sorted: readonly RevisionNode[],
-  node: RevisionNode,
-  compare: (a: RevisionNode, b: RevisionNode) => number,
+  value: Value,
+  compare: (node: RevisionNode, value: Value) => number,
 ): number {
   let low = 0;
   let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compare(sorted[middle]!, node) < 0) low = middle + 1;
+    if (compare(sorted[middle]!, value) < 0) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -20,6 +20,7 @@ import {
 import {
   type AddOutcome,
   type AddResult,
+  addBranch,
   addRevision,
   graphOf,
   indexOfRevision,
@@ -89,11 +90,15 @@ export function addPath(
     const { deleted, stored } = i === 0 ? head : ancestor;
     nodes.push({ revision: revisionOf(path.start - i, path.ids[i]!), parents, deleted, stored });
   }
-  const joined = union(graph, graphOf(nodes.reverse()));
+  nodes.reverse();
+  const isBranch = (news.restIsKnown || news.count === nodes.length) && news.count <= branchLengthMax;
+  const joined = isBranch ? addBranch(graph, nodes.slice(0, news.count)) : union(graph, graphOf(nodes));
   return { graph: joined, outcome: outcomeOf(graph, joined, nodes) };
 }
 
 const ancestor = { deleted: false, stored: false };
+/** A longer branch is joined faster by one pass over the graph than by a search for each revision. */
+const branchLengthMax = 100;
 
 /** Whether the way back from a derived tombstone's parent is unknown. */
 function isNews(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {
@@ -156,6 +161,7 @@ export function latestLeavesOf(graph: RevisionGraph, revision: Revision): readon
   const start = indexOfRevision(graph.nodes, revision);
   if (start < 0) return [];
   if (graph.leaves.length === 1) return graph.leaves;
+  if (isLeaf(graph, revision)) return [graph.nodes[start]!];
   const descendants = new Set<Revision>([revision]);
   for (let i = start - 1; i >= 0; i--) {
     const node = graph.nodes[i]!;

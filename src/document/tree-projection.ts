@@ -72,10 +72,24 @@ export function mergedParentOf(
   digest: Digest,
 ): Revision | undefined {
   if (!hasDerivedForm(revision)) return undefined;
-  for (const parent of mergedParents(graph)) {
-    if (derivedTombstone(parent, digest) === revision) return parent;
+  for (const { parents } of graph.nodes) {
+    const parent = parents.length > 1 ? endsOfMerge(parents, digest).get(revision) : undefined;
+    if (parent !== undefined) return parent;
   }
   return undefined;
+}
+
+/** A replication asks for each tombstone of a merge, which may have thousands. Their ids are computed once. */
+const knownEnds = new WeakMap<readonly Revision[], ReadonlyMap<Revision, Revision>>();
+
+/** The parents of a merge other than its first, by their derived tombstones. */
+function endsOfMerge(parents: readonly Revision[], digest: Digest): ReadonlyMap<Revision, Revision> {
+  let ends = knownEnds.get(parents);
+  if (ends === undefined) {
+    ends = new Map(parents.slice(1).map((parent) => [derivedTombstone(parent, digest), parent]));
+    knownEnds.set(parents, ends);
+  }
+  return ends;
 }
 
 /** Every revision that a node names as a parent other than its first. */

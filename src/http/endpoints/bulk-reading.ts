@@ -3,6 +3,7 @@
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { OpenRevision } from '../../database/model.ts';
+import type { OpenOptions } from '../../database/reads.ts';
 import { parseRevision } from '../../document/revision.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
@@ -41,6 +42,7 @@ interface Reading {
   readonly exchange: Exchange;
   readonly database: Database;
   readonly latest: boolean;
+  readonly last?: OpenOptions['last'];
 }
 
 type Found =
@@ -94,16 +96,23 @@ function parseWanted(exchange: Exchange, item: unknown): Wanted {
 async function* lookedUp(reading: Reading, wanted: readonly Wanted[]): AsyncGenerator<Row> {
   let group: Row[] = [];
   let bytes = 0;
+  /** Serves the rows that are read without a pause between them. */
+  let moment: Reading | undefined;
   const { response, shared } = reading.exchange;
   for (const [index, one] of wanted.entries()) {
     const turn = shared.answers.turn(response);
-    if (turn !== undefined) await turn;
-    const found = find(reading, one);
+    if (turn !== undefined) {
+      moment = undefined;
+      await turn;
+    }
+    moment ??= { ...reading, last: {} };
+    const found = find(moment, one);
     group.push({ wanted: one, found });
     const foundBytes = bytesOf(found);
     shared.answers.read(foundBytes);
     bytes += foundBytes;
     if (group.length < groupRowsMax && bytes < groupBytesMax && index < wanted.length - 1) continue;
+    moment = undefined;
     const missing = namedAndMissing(group);
     await fetchMissing(reading.exchange, reading.database, missing);
     for (const row of group)
@@ -147,7 +156,7 @@ function find(reading: Reading, wanted: Wanted): Found {
 }
 
 function lookUp(reading: Reading, wanted: Wanted): Found {
-  const { exchange, database, latest } = reading;
+  const { exchange, database, last, latest } = reading;
   const { id, revision, view } = wanted;
   const refusal = lookupRefusal(exchange, database, id);
   if (refusal !== undefined) return { kind: 'refused', error: refusal };
@@ -159,7 +168,7 @@ function lookUp(reading: Reading, wanted: Wanted): Found {
   if (parseRevision(revision) === undefined) {
     return { kind: 'refused', error: failure('bad_request', 'Invalid rev format') };
   }
-  return { kind: 'revisions', revisions: database.readOpenRevisions(id, [revision], { latest, path }) };
+  return { kind: 'revisions', revisions: database.readOpenRevisions(id, [revision], { last, latest, path }) };
 }
 
 async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<void> {
