@@ -360,7 +360,9 @@ export class LeaderlessNode {
       get: () => database,
       has: () => view.replication() !== undefined,
       names: () => [identity],
-      onUpdate: () => () => undefined,
+      nameOf: () => identity,
+      follow: () => () => undefined,
+      onCommit: () => () => undefined,
       replication: () => view.replication() ?? group.start.replication,
     });
     return { sets, view };

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { Inbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { systemClock } from '../runtime/system-clock.ts';
+import type { ComparedReplica } from '../services/leaderless-services.ts';
 import { type DeparturesContext, NodeDepartures } from './departures.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
@@ -15,7 +16,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   /** The answers about a leaderless database that n1 may have. */
   const carts: {
     place?: ReturnType<DeparturesContext['leaderless']['place']>;
-    rounds: Awaited<ReturnType<DeparturesContext['leaderless']['compareNow']>>;
+    rounds: readonly ComparedReplica[];
   } = { rounds: [] };
   const names = ['n1', ...Object.keys(copied)];
   const inboxes = new Map(names.map((name) => [name, new Inbox(name)]));
@@ -39,7 +40,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
           : undefined,
       leaderless: {
         place: () => carts.place,
-        compareNow: async () => carts.rounds,
+        compareAll: async (owned: readonly string[]) => new Map(owned.map((name) => [name, carts.rounds])),
         standingsOf: async (): ReturnType<DeparturesContext['leaderless']['standingsOf']> =>
           new Map(names.map((node) => [node, { isWhole: true }])),
       },

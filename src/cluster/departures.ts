@@ -23,6 +23,7 @@
  */
 
 import type { Databases } from '../database/databases.ts';
+import { someNames } from '../database/some-names.ts';
 import { failure } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
@@ -32,6 +33,7 @@ import type { PeerTransport } from '../peers/peer-transport.ts';
 import { parsePosition } from '../replication/position.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { ComparedReplica, LeaderlessServices } from '../services/leaderless-services.ts';
 import type { ClusterMember, Departures, FillingDatabase } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
@@ -48,6 +50,8 @@ const lastChangesMsMax = 5_000;
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
 const pollMs = 50;
+/** The owners of so many leaderless databases are asked at the same time. */
+const askedAtOnce = 64;
 /** How long the leaving node refuses writes. This is longer than all steps up to the moment when it hears of its removal. */
 const closedMs = 60_000;
 
@@ -99,7 +103,7 @@ export interface DeparturesContext {
   readonly self: string;
   readonly clock: Clock;
   readonly databases: Pick<Databases, 'get' | 'names' | 'replication'>;
-  readonly leaderless: Pick<LeaderlessServices, 'compareNow' | 'place' | 'standingsOf'>;
+  readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'place' | 'standingsOf'>;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
   /** The index through which this node has applied the group's log. */
   readonly applied: () => number;
@@ -264,9 +268,10 @@ export class NodeDepartures implements Departures {
   #copiedWholeFrom(peer: string): readonly Extent[] {
     const { copiedFrom, lookAgain } = this.#context;
     const far = copiedFrom(peer).filter(({ pending = 0 }) => pending > changesLeftMax);
+    const areFar = new Set(far.map(({ database }) => database));
     return this.#copiedFrom(peer).map((extent): Extent => {
       const { database } = extent;
-      if (extent.place === 0 || far.some((each) => each.database === database)) return extent;
+      if (extent.place === 0 || areFar.has(database)) return extent;
       const found = lookAgain(peer, database);
       return found === undefined ? extent : { database, place: 0, error: found.text, passedOver: found };
     });
@@ -309,8 +314,7 @@ export class NodeDepartures implements Departures {
     const { databases, leaderless } = this.#context;
     const owned = databases.names().filter((name) => leaderless.place(name)?.isOwner === true);
     const failed: Extent[] = [];
-    for (const database of owned) {
-      const rounds = await leaderless.compareNow(database);
+    for (const [database, rounds] of await leaderless.compareAll(owned)) {
       const hasAll = ({ isRejected, outcome }: ComparedReplica) =>
         outcome !== 'failed' && isRejected !== true;
       if (rounds.length === 0 || rounds.some(hasAll)) continue;
@@ -330,21 +334,21 @@ export class NodeDepartures implements Departures {
     const { databases, leaderless } = this.#context;
     const alone: string[] = [];
     const filling: string[] = [];
-    for (const name of databases.names()) {
+    await eachSideBySide(databases.names(), askedAtOnce, async (name) => {
       const { owners = [], standIns = [] } = leaderless.place(name) ?? {};
-      if (!owners.includes(node)) continue;
+      if (!owners.includes(node)) return;
       if (owners.length === 1) alone.push(name);
       else if (staying.length > 0 && !(await this.#isOnOthers(name, { node, owners, staying, standIns })))
         filling.push(name);
-    }
+    });
     if (alone.length > 0) {
       throw failure(
         'precondition_failed',
-        `${node} alone holds ${alone.join(', ')}, which would be lost: make another node an owner too (PUT /${alone[0]}/_replication with "owners"), delete it, or force the removal.`,
+        `${node} alone holds ${someNames(alone)}, which would be lost: make another node an owner too (PUT /${alone[0]}/_replication with "owners"), delete it, or force the removal.`,
       );
     }
     if (filling.length === 0) return;
-    const reason = `Other owners of ${filling.join(', ')} do not have everything yet that ${node} has. Nothing was changed; ask again.`;
+    const reason = `Other owners of ${someNames(filling)} do not have everything yet that ${node} has. Nothing was changed; ask again.`;
     throw failure('still_filling', reason, { retryAfterSeconds: 1 });
   }
 
@@ -394,7 +398,10 @@ export class NodeDepartures implements Departures {
   ): Promise<readonly Lack[]> {
     const failed = wanted.filter(({ error }) => error !== undefined);
     const copied = await Promise.all(
-      staying.map(async (name) => ({ name, has: await this.#ask(name, { op: 'copied', from: node }) })),
+      staying.map(async (name) => {
+        const extents = await this.#ask(name, { op: 'copied', from: node });
+        return { name, has: extents && new Map(extents.map((extent) => [extent.database, extent])) };
+      }),
     );
     return [
       ...failed.map((extent) => ({ ...extent, node, changes: 0, of: 0 })),
@@ -404,7 +411,7 @@ export class NodeDepartures implements Departures {
             place = 0,
             error,
             passedOver,
-          } = has === undefined ? unanswered : (has.find((each) => each.database === database) ?? nothing);
+          } = has === undefined ? unanswered : (has.get(database) ?? nothing);
           const changes = of - place;
           if (changes <= 0 || isFailed !== undefined) return [];
           return [{ node: name, database, changes, of, error, passedOver }];

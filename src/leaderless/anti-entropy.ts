@@ -1,20 +1,27 @@
 /**
- * Schedules when replicas are compared: regularly with one peer after the other, soon after a peer came back, and on request. A
- * node runs one round at a time, so that comparing never costs more than its pace.
+ * Schedules when replicas are compared: regularly with one peer after the other, soon after a peer came back, and on request.
+ * Regular rounds are only for databases that changed (due-rounds.ts).
+ *
+ *     hundreds of databases at once: are the roots equal? (roots.ts) ─► no: a few at once find and copy the differences (comparison.ts)
  */
 
 import type { Database } from '../database/database.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
+import { Room } from '../runtime/room.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
 import { Comparison, type ComparisonContext, type ComparisonResult } from './comparison.ts';
 import type { SessionCounts } from './core/anti-entropy.ts';
-import { type Forgetting, positionOf } from './forgetting.ts';
+import { DueRounds } from './due-rounds.ts';
+import type { Forgetting } from './forgetting.ts';
 import type { Liveness } from './liveness.ts';
 import type { ReplicaSet, ReplicaSets } from './replica-sets.ts';
+import type { Roots } from './roots.ts';
 
 export interface AntiEntropyOptions {
   readonly sets: ReplicaSets;
+  readonly roots: Roots;
   readonly comparison: ComparisonContext;
   readonly liveness: Liveness;
   readonly forgetting: Forgetting;
@@ -44,56 +51,80 @@ export interface PresentRound extends SessionCounts {
   readonly startedAtMs: number;
 }
 
+/** So many databases are compared at once, so that their roots share a frame. */
+const comparedAtOnce = 500;
+/** Rounds that copy at the same time share their fsyncs, and each of them holds a batch of documents in memory. */
+const copyingAtOnce = 8;
+const noCounts: SessionCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
+
 export class AntiEntropy {
   readonly #options: AntiEntropyOptions;
-  /** By identity of the database, then by peer. */
-  readonly #past = new Map<string, Map<string, PastRound>>();
+  readonly #due: DueRounds;
+  /** The last round with each peer. */
+  readonly #past = new WeakMap<Database, readonly PastRound[]>();
   readonly #counts = { equal: 0, repaired: 0, failed: 0 };
-  #present: PresentRound | undefined;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #present = new Map<Database, PresentRound>();
+  /** The end of the last round that copies, or waits to. Two at once would fetch the same documents. */
+  readonly #copying = new Map<Database, Promise<unknown>>();
+  readonly #room = new Room(copyingAtOnce);
   #turn = 0;
   #cancelNext: () => void = () => {};
+  #isStopped = false;
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
+    this.#due = new DueRounds(options.sets);
   }
 
   start(): void {
-    const { clock, intervalMs, liveness, random, sets } = this.#options;
-    const owned = sets.all().filter(({ isOwner, settings }) => isOwner && settings.antiEntropy);
-    const peersMax = owned.reduce((most, { owners }) => Math.max(most, owners.length - 1), 1);
-    const delayMs = (intervalMs / peersMax) * (0.75 + random.next() / 2);
+    const { clock, intervalMs, random } = this.#options;
+    const delayMs = (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2);
     this.#cancelNext = clock.after(delayMs, () => {
-      this.#turn += 1;
-      const due = this.#scheduled().flatMap((set) => {
-        const others = set.owners.filter((node) => node !== sets.self && !liveness.isSuspected(node));
-        const peer = others[this.#turn % Math.max(1, others.length)];
-        return peer === undefined ? [] : [this.#enqueue(set, peer)];
-      });
-      void Promise.all(due)
+      void this.#takeTurn()
         .catch((error: unknown) => this.#report(error))
         .then(() => this.start());
     });
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#cancelNext();
   }
 
-  /** Schedules a comparison soon after a peer came back, to find writes that it missed and that no hint names. */
+  /**
+   * Schedules a comparison soon after a peer came back, to find writes that it missed and that no hint names. It covers all
+   * databases, because a peer that restarted has forgotten how far it is in the feeds of this node.
+   */
   back(peer: string): void {
-    const { clock, random, returnMs } = this.#options;
+    const { clock, random, returnMs, sets } = this.#options;
     clock.after(returnMs * (0.5 + random.next()), () => {
-      for (const set of this.#scheduled()) {
-        if (set.owners.includes(peer))
-          this.#enqueue(set, peer).catch((error: unknown) => this.#report(error));
-      }
+      this.#noteDue();
+      for (const set of sets.all()) this.#due.add(set, peer);
+      this.#compareDue(peer).catch((error: unknown) => this.#report(error));
     });
   }
 
   /** Compares with one other owner, now. @throws TercetError */
-  compare(set: ReplicaSet, peer: string): Promise<PastRound> {
-    return this.#enqueue(set, peer);
+  async compare(set: ReplicaSet, peer: string): Promise<PastRound> {
+    const { clock, forgetting, log } = this.#options;
+    const { database } = set;
+    const { name, place } = database;
+    const startedAtMs = clock.now();
+    const beganMs = clock.monotonic();
+    const result = await this.#run(set, peer);
+    const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
+    this.#counts[result.outcome] += 1;
+    this.#past.set(
+      database,
+      this.past(database)
+        .filter((other) => other.peer !== peer)
+        .concat(round),
+    );
+    if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
+    if (!hasAll(result)) return round;
+    const forgotten = await forgetting.compared(set, peer, place);
+    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
+    return round;
   }
 
   /** Compares a database with all other owners, now. @throws TercetError */
@@ -102,7 +133,16 @@ export class AntiEntropy {
     const set = sets.of(name);
     if (set === undefined) throw failure('not_found', 'Database does not exist.');
     const rounds: PastRound[] = [];
-    for (const peer of set.owners) if (peer !== sets.self) rounds.push(await this.#enqueue(set, peer));
+    for (const peer of set.owners) if (peer !== sets.self) rounds.push(await this.compare(set, peer));
+    return rounds;
+  }
+
+  /** Does the same as {@link runNow} for many databases, and leaves out those that are deleted before their turn. @throws TercetError */
+  async runAll(names: readonly string[]): Promise<ReadonlyMap<string, readonly PastRound[]>> {
+    const rounds = new Map<string, readonly PastRound[]>();
+    await eachSideBySide(names, comparedAtOnce, async (name) => {
+      if (this.#options.sets.of(name) !== undefined) rounds.set(name, await this.runNow(name));
+    });
     return rounds;
   }
 
@@ -111,55 +151,101 @@ export class AntiEntropy {
     return { ...this.#counts };
   }
 
-  present(): PresentRound | undefined {
-    return this.#present;
+  present(): readonly PresentRound[] {
+    return [...this.#present.values()];
   }
 
-  past(identity: string): readonly PastRound[] {
-    return [...(this.#past.get(identity)?.values() ?? [])];
+  past(database: Database): readonly PastRound[] {
+    return this.#past.get(database) ?? [];
   }
 
-  #scheduled(): readonly ReplicaSet[] {
-    return this.#options.sets.all().filter(({ isOwner, settings }) => isOwner && settings.antiEntropy);
+  #reachablePeers(): readonly string[] {
+    return this.#due.peers().filter((peer) => !this.#options.liveness.isSuspected(peer));
   }
 
-  #enqueue(set: ReplicaSet, peer: string): Promise<PastRound> {
-    const round = this.#queue.then(() => this.#run(set, peer));
-    this.#queue = round.catch(() => undefined);
-    return round;
+  async #takeTurn(): Promise<void> {
+    this.#noteDue();
+    this.#turn += 1;
+    const peers = this.#reachablePeers();
+    if (peers.length > 0) await this.#compareDue(peers[this.#turn % peers.length]!);
   }
 
-  async #run(set: ReplicaSet, peer: string): Promise<PastRound> {
-    const { clock, comparison, forgetting, log } = this.#options;
-    const { place } = positionOf(set.database);
-    const sequence = set.database.currentSequence();
-    const startedAtMs = clock.now();
-    const beganMs = clock.monotonic();
-    const database = set.database.name;
-    const show = (counts: SessionCounts) => {
-      this.#present = { database, peer, startedAtMs, ...counts };
-    };
-    show({ questions: 0, buckets: 0, fetched: 0, sent: 0 });
-    try {
-      const result = await new Comparison(comparison, set, peer).run(show);
-      const round = { ...result, peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs };
-      this.#counts[result.outcome] += 1;
-      const rounds = this.#past.get(set.identity) ?? new Map<string, PastRound>();
-      this.#past.set(set.identity, rounds.set(peer, round));
-      if (result.outcome !== 'equal') log.info({ database, ...round }, 'compared with a replica');
-      if (result.outcome === 'failed' || result.isRejected) return round;
-      this.#options.onCaughtUp(set.database, peer, sequence);
-      const forgotten = await forgetting.compared(set, peer, place);
-      if (forgotten > 0) log.info({ database, forgotten }, 'forgot deletions that everybody knows of');
-      return round;
-    } finally {
-      this.#present = undefined;
+  #noteDue(): void {
+    const { forgetting, sets } = this.#options;
+    const aged = forgetting.takeDue().flatMap((name) => sets.of(name) ?? []);
+    for (const set of [...sets.takeChanged(), ...aged]) this.#due.add(set);
+  }
+
+  #compareDue(peer: string): Promise<void> {
+    return eachSideBySide(this.#due.take(peer), comparedAtOnce, async (name) => {
+      const set = this.#due.current(name, peer);
+      if (set === undefined || this.#isStopped) return;
+      const round = this.#options.liveness.isSuspected(peer)
+        ? undefined
+        : await this.compare(set, peer).catch((error: unknown) => this.#report(error));
+      if (round?.outcome !== 'equal') this.#due.add(set, peer);
+    });
+  }
+
+  async #run(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+    const roots = await this.#options.roots.compare(set, peer);
+    switch (roots.kind) {
+      case 'equal':
+        return {
+          outcome: 'equal',
+          comparedBytes: roots.comparedBytes,
+          isRejected: false,
+          ...noCounts,
+          questions: 1,
+        };
+      case 'unanswered':
+        return failedRound(roots.reason);
+      case 'may_differ':
+        return this.#copyInTurn(set, peer);
     }
   }
 
-  #report(error: unknown): void {
+  #copyInTurn(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+    const { database } = set;
+    const copy = () => this.#copy(set, peer);
+    const round = this.#copying.get(database)?.then(copy, copy) ?? copy();
+    this.#copying.set(database, round);
+    return round.finally(() => {
+      if (this.#copying.get(database) === round) this.#copying.delete(database);
+    });
+  }
+
+  async #copy(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+    const { clock, comparison, onCaughtUp } = this.#options;
+    const { database } = set;
+    const leave = await this.#room.enter(1);
+    try {
+      if (this.#isStopped) return failedRound('the node is stopping');
+      const sequence = database.currentSequence();
+      const about = { database: database.name, peer, startedAtMs: clock.now() };
+      const show = (counts: SessionCounts) => void this.#present.set(database, { ...about, ...counts });
+      show(noCounts);
+      const result = await new Comparison(comparison, set, peer).run(show);
+      if (hasAll(result)) onCaughtUp(database, peer, sequence);
+      return result;
+    } finally {
+      this.#present.delete(database);
+      leave();
+    }
+  }
+
+  #report(error: unknown): undefined {
     // The database was deleted, or the disk refuses: neither is a defect of the program.
     const level = error instanceof TercetError ? 'warn' : 'error';
     this.#options.log[level]({ err: error }, 'replicas cannot be compared');
   }
+}
+
+/** Whether the peer has everything that this replica had when the round began. */
+function hasAll({ isRejected, outcome }: ComparisonResult): boolean {
+  return outcome !== 'failed' && !isRejected;
+}
+
+function failedRound(error: string): ComparisonResult {
+  return { outcome: 'failed', error, comparedBytes: 0, isRejected: false, ...noCounts };
 }

@@ -28,7 +28,7 @@ import {
 import { batchBytesMax, batchLength } from './core/batches.ts';
 import type { BucketEntry, NamedRevisions } from './core/bucket-entries.ts';
 import type { Grave } from './core/graves.ts';
-import { fullBucket, type Pace, spend, type TokenBucket, waitMs } from './core/token-bucket.ts';
+import { spend, type TokenBucket, waitMs } from './core/token-bucket.ts';
 import { bytesOf, type Delivery, type DeliveryOutcome } from './delivery.ts';
 import type { Joining } from './joining.ts';
 import { encodeQuestion, toldGrave } from './questions.ts';
@@ -42,8 +42,8 @@ export interface ComparisonContext {
   readonly delivery: Delivery;
   readonly joining: Joining;
   readonly clock: Clock;
-  /** Limits the bytes that are fetched and sent. */
-  readonly pace: Pace;
+  /** Limits the bytes that all rounds of the node fetch and send. */
+  readonly pace: { bucket: TokenBucket };
 }
 
 export interface ComparisonResult extends SessionCounts {
@@ -69,7 +69,6 @@ export class Comparison {
   readonly #context: ComparisonContext;
   readonly #set: ReplicaSet;
   readonly #peer: string;
-  #bucket: TokenBucket;
   #comparedBytes = 0;
   #error: string | undefined;
 
@@ -77,7 +76,6 @@ export class Comparison {
     this.#context = context;
     this.#set = set;
     this.#peer = peer;
-    this.#bucket = fullBucket(context.pace, context.clock.monotonic());
   }
 
   /** Does not reject when a peer or a disk fails. Calls `onProgress` after every step. */
@@ -208,12 +206,13 @@ export class Comparison {
   }
 
   #pay(bytes: number): void {
-    this.#bucket = spend(this.#bucket, bytes, this.#context.clock.monotonic());
+    const { clock, pace } = this.#context;
+    pace.bucket = spend(pace.bucket, bytes, clock.monotonic());
   }
 
   async #pause(): Promise<void> {
-    const { clock } = this.#context;
-    const delayMs = waitMs(this.#bucket, clock.monotonic());
+    const { clock, pace } = this.#context;
+    const delayMs = waitMs(pace.bucket, clock.monotonic());
     if (delayMs > 0) await pause(clock, delayMs);
   }
 

@@ -9,9 +9,8 @@
  */
 
 import type { Database } from '../database/database.ts';
-import { type Position, parsePosition } from '../replication/position.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { type Checkpoint, horizonOf, oldTombstones } from './core/tombstones.ts';
+import { type Checkpoint, horizonOf, nextLookMs, oldTombstones } from './core/tombstones.ts';
 import type { ReplicaSet } from './replica-sets.ts';
 
 interface Known {
@@ -28,7 +27,10 @@ const entriesPerRound = 10_000;
 export class Forgetting {
   readonly #self: string;
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #known = new Map<string, Known>();
+  readonly #known = new WeakMap<Database, Known>();
+  /** By name: the wall-clock time at which a database may have tombstones to forget, even if nobody uses it until then. */
+  readonly #dueAtMs = new Map<string, number>();
+  #firstDueAtMs = Number.POSITIVE_INFINITY;
 
   constructor(self: string, clock: Pick<Clock, 'now'>) {
     this.#self = self;
@@ -37,21 +39,55 @@ export class Forgetting {
 
   /** Notes that `peer` has everything up to `place` of this feed. Resolves with the number of documents that were forgotten. */
   async compared(set: ReplicaSet, peer: string, place: number): Promise<number> {
-    const known = this.#known.get(set.identity) ?? { owners: new Map(), checkpoints: new Map(), scanned: 0 };
-    this.#known.set(set.identity, known);
-    known.owners.set(peer, place);
+    const { database } = set;
+    if (database.tombstoneCount() === 0 && !this.#known.has(database)) return 0;
+    const known = this.#known.get(database) ?? { owners: new Map(), checkpoints: new Map(), scanned: 0 };
+    this.#known.set(database, known);
+    // Rounds may end in another order than they began.
+    known.owners.set(peer, Math.max(place, known.owners.get(peer) ?? 0));
     return set.isOwner && set.isWhole ? this.#forget(set, known) : 0;
+  }
+
+  /** The names of the databases whose time has come. Each is named once, and needs a round. */
+  takeDue(): readonly string[] {
+    const nowMs = this.#clock.now();
+    if (nowMs < this.#firstDueAtMs) return [];
+    const due: string[] = [];
+    this.#firstDueAtMs = Number.POSITIVE_INFINITY;
+    for (const [name, atMs] of this.#dueAtMs) {
+      if (atMs <= nowMs) due.push(name);
+      else this.#firstDueAtMs = Math.min(this.#firstDueAtMs, atMs);
+    }
+    for (const name of due) this.#dueAtMs.delete(name);
+    return due;
+  }
+
+  #lookAgainAt({ name }: Database, atMs: number): void {
+    if (atMs < (this.#dueAtMs.get(name) ?? Number.POSITIVE_INFINITY)) this.#dueAtMs.set(name, atMs);
+    this.#firstDueAtMs = Math.min(this.#firstDueAtMs, atMs);
   }
 
   async #forget({ database, owners, settings }: ReplicaSet, known: Known): Promise<number> {
     const times = { nowMs: this.#clock.now(), horizonMs: settings.tombstoneHorizonMs };
-    const here = positionOf(database);
+    const sequence = database.place;
     const compared = owners.filter((owner) => owner !== this.#self).map((owner) => known.owners.get(owner));
     const checkpoints = await this.#checkpoints(database, known);
-    const through = horizonOf({ sequence: here.place, owners: compared, checkpoints, ...times });
+    const through = horizonOf({ sequence, owners: compared, checkpoints, ...times });
+    const behind = checkpoints.filter((checkpoint) => checkpoint.through < sequence);
+    this.#lookAgainAt(
+      database,
+      nextLookMs(
+        behind.map(({ movedAtMs }) => movedAtMs),
+        times,
+      ),
+    );
     if (through <= known.scanned || database.leaderless === undefined) return 0;
     const query = { after: known.scanned, through, limit: entriesPerRound };
-    const old = oldTombstones(await database.leaderless.tombstones(query), times);
+    const found = await database.leaderless.tombstones(query);
+    const old = oldTombstones(found, times);
+    const isUnfinished = old.through === found.through && found.through < through;
+    const deletionsMs = found.dead.flatMap(({ deletedAtMs }) => deletedAtMs ?? []);
+    this.#lookAgainAt(database, isUnfinished ? times.nowMs : nextLookMs(deletionsMs, times));
     const forgotten = await database.leaderless.forgetTombstones(
       new Map(old.due.map(({ id, leaves }) => [id, leaves])),
     );
@@ -75,11 +111,6 @@ export class Forgetting {
     for (const [id, checkpoint] of present) known.checkpoints.set(id, checkpoint);
     return [...present.values()];
   }
-}
-
-export function positionOf(database: Database): Position {
-  const token = parsePosition(database.currentSequence());
-  return token.kind === 'position' ? token.position : { incarnation: '', place: 0 };
 }
 
 /** Reads the formats of CouchDB's replicator and of PouchDB. Undefined: the document is no checkpoint of this feed. */

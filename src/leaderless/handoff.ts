@@ -26,7 +26,10 @@ export interface HandoffOptions {
   readonly clock: Clock;
   readonly random: Pick<Random, 'next'>;
   readonly log: Log;
-  readonly sets: Pick<ReplicaSets, 'all' | 'byIdentity' | 'self' | 'successorOf'>;
+  readonly sets: Pick<
+    ReplicaSets,
+    'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'
+  >;
   /** Whether a node is probably reachable. */
   readonly isThere: (node: string) => boolean;
 }
@@ -96,7 +99,7 @@ export class Handoff {
     const { sets } = this.#options;
     return {
       windowMsOf: (identity) => sets.byIdentity(identity)?.settings.hintWindowMs,
-      windowMsMin: Math.min(...sets.all().map(({ settings }) => settings.hintWindowMs)),
+      windowMsMin: sets.hintWindowMsMin,
     };
   }
 
@@ -134,7 +137,7 @@ export class Handoff {
   async #handOn(owner: string): Promise<void> {
     const { sets, store } = this.#options;
     const successorOf = ({ identity }: Pick<Hint, 'identity'>) => sets.successorOf(identity, owner);
-    if (sets.all().every((set) => successorOf(set) === undefined)) return;
+    if (!sets.mayBeReplaced(owner)) return;
     for await (const hints of store.ofOwner(owner)) {
       const moving = hints.filter((hint) => successorOf(hint) !== undefined);
       const others = moving

@@ -11,13 +11,14 @@ import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Part } from '../runtime/parts.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
+import { sparingLog } from '../runtime/sparing-log.ts';
 import type { Store } from '../store/store.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy.ts';
 import { closingClock } from './closing-clock.ts';
 import { ContentSender } from './contents.ts';
 import type { DetectorOptions } from './core/failure-detector.ts';
 import { HintBook, type HintLimits, hintLimitsDefault } from './core/hints.ts';
-import type { Pace } from './core/token-bucket.ts';
+import { fullBucket, type Pace } from './core/token-bucket.ts';
 import { Delivery } from './delivery.ts';
 import { Forgetting } from './forgetting.ts';
 import { Handoff, hintFor } from './handoff.ts';
@@ -25,6 +26,7 @@ import { openHintStore } from './hint-store.ts';
 import { Joining } from './joining.ts';
 import { Liveness } from './liveness.ts';
 import { membersOnly } from './members-only.ts';
+import { hearOfNewDatabases } from './new-databases.ts';
 import { PeerDesk } from './peer-desk.ts';
 import { Rejoining } from './rejoining.ts';
 import { ReplicaCaller } from './replica-caller.ts';
@@ -33,6 +35,7 @@ import type { ReplicaSets } from './replica-sets.ts';
 import { standingHere } from './replica-status.ts';
 import type { Replicas, ReplicasParts } from './replicas.ts';
 import type { ArrivedRevision } from './revision-codec.ts';
+import { Roots } from './roots.ts';
 
 export interface ReplicasSettings {
   readonly detector: DetectorOptions;
@@ -72,6 +75,8 @@ export interface OpenReplicasOptions {
   readonly random: Random;
   readonly log: Log;
   readonly onDefect: (error: unknown) => void;
+  /** Absent where no log creates databases. */
+  readonly cluster?: Parameters<typeof hearOfNewDatabases>[0];
   /** See AntiEntropyOptions. */
   readonly onCaughtUp?: AntiEntropyOptions['onCaughtUp'];
   readonly settings?: Partial<ReplicasSettings>;
@@ -82,13 +87,18 @@ export async function openReplicas(
   options: OpenReplicasOptions,
 ): Promise<Required<Omit<Part, 'handOver'>>> {
   const closing = closingClock(options.clock);
-  const parts = await openParts(replicas, { ...options, clock: closing.clock });
+  const parts = await openParts(replicas, {
+    ...options,
+    clock: closing.clock,
+    log: sparingLog(options.log, options.clock),
+  });
   const { antiEntropy, contents, handoff, liveness, rejoining } = parts;
   const { sets } = replicas;
   const server = new ReplicaServer({
     databaseOf: (identity) => sets.databaseOf(identity),
     mayRead: (identity, node) => sets.mayRead(identity, node),
     isOwner: (identity, node) => sets.isOwner(identity, node),
+    hearOfNewDatabases: async () => options.cluster && hearOfNewDatabases(options.cluster, options.clock),
     standIn: (arrivals) => standIn(arrivals, sets, handoff),
   });
   const desk = new PeerDesk({
@@ -166,7 +176,15 @@ async function openParts({ sets }: Replicas, options: OpenReplicasOptions): Prom
     log,
     ...times,
     forgetting: new Forgetting(self, clock),
-    comparison: { transport, caller, delivery, joining, clock, pace },
+    comparison: {
+      transport,
+      caller,
+      delivery,
+      joining,
+      clock,
+      pace: { bucket: fullBucket(pace, clock.monotonic()) },
+    },
+    roots: new Roots({ transport, clock, onDefect }),
     onCaughtUp: options.onCaughtUp ?? (() => undefined),
   });
   const retryMs = settings.rejoinMs;

@@ -20,6 +20,7 @@ import {
 } from './questions.ts';
 import type { ReplicaServer } from './replica-server.ts';
 import type { ReplicaSets } from './replica-sets.ts';
+import { answerRoots } from './roots.ts';
 
 export interface PeerDeskContext {
   readonly server: ReplicaServer;
@@ -52,6 +53,7 @@ export class PeerDesk {
     answer(messages.replicaContent, (_, bytes) =>
       takeContent(bytes, (identity) => sets.databaseOf(identity)),
     );
+    answer(messages.replicaRoots, (_, bytes) => answerRoots(bytes, (identity) => sets.databaseOf(identity)));
     answer(messages.replicaCompare, (_, bytes) => this.#compare(bytes));
     answer(messages.replicaQuestion, (from, bytes) =>
       this.#answer(from, decodeQuestion(bytes)).then(encodeAnswer),

@@ -10,6 +10,7 @@ import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { FillProgress } from '../services/leaderless-services.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
 import { type AskedOwner, Filling, mayFill, peersToRejoin } from './core/rejoining.ts';
@@ -30,6 +31,8 @@ export interface RejoiningOptions {
 }
 
 const answerMsMax = 5_000;
+/** Small databases that are filled at the same time share their frames and fsyncs. */
+const filledAtOnce = 32;
 
 /** See FillProgress. */
 interface Fill {
@@ -45,6 +48,7 @@ export class Rejoining {
   /** By identity of the database. */
   readonly #fills = new Map<string, Fill>();
   #cancelNext: () => void = () => {};
+  #isStopped = false;
 
   constructor(options: RejoiningOptions) {
     this.#options = options;
@@ -60,6 +64,7 @@ export class Rejoining {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#cancelNext();
   }
 
@@ -75,7 +80,8 @@ export class Rejoining {
 
   async #fillAll(): Promise<void> {
     const { log, sets } = this.#options;
-    for (const set of sets.all().filter(({ isOwner, isWhole }) => isOwner && !isWhole)) {
+    await eachSideBySide(sets.unfilled(), filledAtOnce, async (set) => {
+      if (this.#isStopped) return;
       const fill = this.#fillOf(set);
       try {
         await this.#fill(set, fill);
@@ -87,7 +93,7 @@ export class Rejoining {
       } finally {
         fill.present = null;
       }
-    }
+    });
   }
 
   #fillOf(set: ReplicaSet): Fill {

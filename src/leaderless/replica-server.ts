@@ -35,6 +35,8 @@ import {
 export interface ReplicaServerContext {
   /** This node's replica of a database. Undefined: the node does not know the database, or has dropped it. */
   readonly databaseOf: (identity: string) => Database | undefined;
+  /** See new-databases.ts. */
+  readonly hearOfNewDatabases: () => Promise<void>;
   /** See ReplicaSets. */
   readonly mayRead: (identity: string, node: string) => boolean;
   /** See ReplicaSets. */
@@ -71,6 +73,7 @@ export class ReplicaServer {
       else of.push(place);
     }
     const joining = [...places].map(async ([identity, its]) => {
+      if (!this.#isHere({ identity })) await this.#context.hearOfNewDatabases();
       const database = this.#context.databaseOf(identity);
       if (database === undefined) return;
       const judged = await this.#join(
@@ -88,18 +91,34 @@ export class ReplicaServer {
     return encodeVerdicts(verdicts);
   }
 
-  digests(from: string, bytes: Uint8Array): Uint8Array {
-    return encodeDigests(decodeNames(bytes).map((name) => this.#digestOf(from, name)));
+  digests(from: string, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> {
+    return this.#onceHere(bytes, (names) => encodeDigests(names.map((name) => this.#digestOf(from, name))));
   }
 
   /** Answers with documents for a read, if this replica may count for it. */
-  read(from: string, bytes: Uint8Array): Uint8Array {
-    return this.#documents(bytes, (identity) => this.#wholeOf(from, identity), 'no_database');
+  read(from: string, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> {
+    return this.#onceHere(bytes, (names) =>
+      this.#documents(names, (identity) => this.#wholeOf(from, identity), 'no_database'),
+    );
   }
+
+  /** Answers at once, unless the question names a database that may be new. */
+  #onceHere(
+    bytes: Uint8Array,
+    answer: (names: readonly DocumentName[]) => Uint8Array,
+  ): Uint8Array | Promise<Uint8Array> {
+    const names = decodeNames(bytes);
+    return names.every(this.#isHere)
+      ? answer(names)
+      : this.#context.hearOfNewDatabases().then(() => answer(names));
+  }
+
+  readonly #isHere = ({ identity }: Pick<DocumentName, 'identity'>) =>
+    this.#context.databaseOf(identity) !== undefined;
 
   /** Answers with the documents that are here, even if this replica may not count for a read. */
   documents(bytes: Uint8Array): Uint8Array {
-    return this.#documents(bytes, this.#context.databaseOf, nothingHeld);
+    return this.#documents(decodeNames(bytes), this.#context.databaseOf, nothingHeld);
   }
 
   #wholeOf(from: string, identity: string): Database | undefined {
@@ -108,12 +127,12 @@ export class ReplicaServer {
 
   /** @param lost the answer for a document that the disk damaged; the other documents are answered all the same */
   #documents(
-    bytes: Uint8Array,
+    names: readonly DocumentName[],
     databaseOf: ReplicaServerContext['databaseOf'],
     lost: ToldDocument,
   ): Uint8Array {
     let left = answerBytes;
-    const answer = decodeNames(bytes).map(({ identity, id }): SentDocument => {
+    const answer = names.map(({ identity, id }): SentDocument => {
       if (left <= 0) return 'not_now';
       const database = databaseOf(identity);
       if (database === undefined) return 'no_database';

@@ -16,7 +16,7 @@ export interface OwnedDatabase {
 
 /** The part of the node's databases that is used here; the simulator has its own. */
 interface DatabasesOf<Own extends OwnedDatabase>
-  extends Pick<Databases, 'has' | 'names' | 'onUpdate' | 'replication'> {
+  extends Pick<Databases, 'follow' | 'has' | 'nameOf' | 'names' | 'onCommit' | 'replication'> {
   get(name: string): Own;
 }
 
@@ -53,16 +53,11 @@ export interface ReplicaSetsOptions {
   readonly digest: Digest;
 }
 
-interface Placed {
-  readonly n: number;
-  readonly owners: LeaderlessReplication['owners'];
-  readonly nodes: readonly string[];
-  readonly placement: Placement;
-}
-
+/** A set, and what it was computed from. */
 interface KnownSet<Own extends OwnedDatabase> {
   readonly set: ReplicaSet<Own>;
-  readonly placement: Placement;
+  readonly replication: Replication;
+  readonly nodes: readonly string[];
   readonly renewed: string | undefined;
 }
 
@@ -70,11 +65,17 @@ type LeaderlessReplication = Extract<Replication, { readonly settings: Leaderles
 
 export class ReplicaSets<Own extends OwnedDatabase = Database> {
   readonly #options: ReplicaSetsOptions;
-  readonly #names = new Map<string, string>();
-  readonly #placements = new Map<string, Placed>();
   readonly #sets = new Map<string, KnownSet<Own>>();
+  /** Names of the databases that changed since {@link takeChanged} was called. */
+  readonly #changed = new Set<string>();
+  /** Names of all databases whose replica has to be filled, and of those for which that is not known yet. */
+  readonly #maybeUnfilled = new Set<string>();
+  readonly #replacedNodes = new Set<string>();
+  #hintWindowMsMin = Number.POSITIVE_INFINITY;
+  /** The nodes and the disk, as {@link #noticeSurroundings} saw them last. */
+  #surroundings: string | undefined;
   #databases: DatabasesOf<Own> | undefined;
-  #stop: () => void = () => {};
+  #stops: readonly (() => void)[] = [];
 
   constructor(options: ReplicaSetsOptions) {
     this.#options = options;
@@ -83,14 +84,16 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
   /** Has to be called before databases are looked up by identity. */
   begin(databases: DatabasesOf<Own>): void {
     this.#databases = databases;
-    this.#readNames(databases);
-    this.#stop = databases.onUpdate(({ kind }) => {
-      if (kind !== 'updated') this.#readNames(databases);
-    });
+    this.#stops = [
+      databases.follow((name) => this.#notice(name)),
+      databases.onCommit((name) => {
+        if (databases.replication(name).settings !== undefined) this.#changed.add(name);
+      }),
+    ];
   }
 
   end(): void {
-    this.#stop();
+    for (const stop of this.#stops) stop();
   }
 
   get self(): string {
@@ -106,30 +109,33 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     }
     const { identity, settings } = replication;
     const database = databases.get(name);
-    const placement = this.#placementOf(replication);
+    const nodes = replication.owners === undefined ? this.#options.nodes() : this.#options.members();
     const renewed = this.#options.renewedDisk?.();
     const known = this.#sets.get(name);
     const isSame =
-      known?.set.settings === settings && known.set.database === database && known.placement === placement;
-    if (isSame && known.renewed === renewed) return known.set;
-    const isOwner = placement.owners.includes(this.self);
+      known?.replication === replication && known.set.database === database && known.renewed === renewed;
+    if (isSame && areSame(known.nodes, nodes)) return known.set;
+    const { owners, standIns } = this.#placementOf(replication, nodes);
+    const isOwner = owners.includes(this.self);
     const own = replication.owners?.find(({ node }) => node === this.self);
     const joined = own?.joined ?? '';
     const since = renewed === undefined ? joined : `${joined}#${renewed}`;
     const isWhole = isOwner && this.#isWhole(own, database, since);
-    const set = { ...placement, database, identity, settings, isOwner, isWhole, since };
-    this.#sets.set(name, { set, placement, renewed });
+    const set = { owners, standIns, database, identity, settings, isOwner, isWhole, since };
+    this.#sets.set(name, { set, replication, nodes, renewed });
     return set;
   }
 
   byIdentity(identity: string): ReplicaSet<Own> | undefined {
-    const name = this.#names.get(identity);
+    const name = this.#databases?.nameOf(identity);
     return name === undefined ? undefined : this.of(name);
   }
 
   databaseOf(identity: string): Own | undefined {
-    const name = this.#names.get(identity);
-    return name !== undefined && this.#databases?.has(name) === true ? this.#databases.get(name) : undefined;
+    const name = this.#databases?.nameOf(identity);
+    const database =
+      name !== undefined && this.#databases?.has(name) === true ? this.#databases.get(name) : undefined;
+    return database?.leaderless === undefined ? undefined : database;
   }
 
   /** Rereads the database after the note that it is whole became durable: from now on it counts for reads. */
@@ -160,30 +166,76 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
 
   /** The node that took an owner's place. Undefined: the owner was not replaced. */
   successorOf(identity: string, node: string): string | undefined {
-    const name = this.#names.get(identity);
+    const name = this.#databases?.nameOf(identity);
     const replication = name === undefined ? undefined : this.#databases?.replication(name);
     const owners = replication?.owners;
     if (owners === undefined || owners.some((owner) => owner.node === node)) return undefined;
     return owners.find(({ replaced = [] }) => replaced.includes(node))?.node;
   }
 
-  all(): readonly ReplicaSet<Own>[] {
-    return [...this.#names.values()].flatMap((name) => this.of(name) ?? []);
+  /** False when no other node took the place of this one in any database. */
+  mayBeReplaced(node: string): boolean {
+    return this.#replacedNodes.has(node);
   }
 
-  /** Computed again only when nodes come or go. Chosen owners stay; only the stand-ins follow the nodes. */
-  #placementOf({ identity, owners, settings: { n } }: LeaderlessReplication): Placement {
-    const nodes = owners === undefined ? this.#options.nodes() : this.#options.members();
-    const known = this.#placements.get(identity);
-    const isSame = known?.n === n && known.owners === owners && nodes.length === known.nodes.length;
-    if (isSame && nodes.every((node, at) => node === known.nodes[at])) return known.placement;
+  /** No database keeps hints for a shorter time. */
+  get hintWindowMsMin(): number {
+    return this.#hintWindowMsMin;
+  }
+
+  /** Goes through all databases, so work on a timer does not use it. */
+  all(): readonly ReplicaSet<Own>[] {
+    return (this.#databases?.names() ?? []).flatMap((name) => this.of(name) ?? []);
+  }
+
+  /** The databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
+  takeChanged(): readonly ReplicaSet<Own>[] {
+    this.#noticeSurroundings();
+    const names = [...this.#changed];
+    this.#changed.clear();
+    return names.flatMap((name) => this.of(name) ?? []);
+  }
+
+  /** The databases of which this node is an owner whose replica is not whole. */
+  unfilled(): readonly ReplicaSet<Own>[] {
+    this.#noticeSurroundings();
+    const unfilled: ReplicaSet<Own>[] = [];
+    for (const name of this.#maybeUnfilled) {
+      const set = this.of(name);
+      if (set?.isOwner === true && !set.isWhole) unfilled.push(set);
+      else this.#maybeUnfilled.delete(name);
+    }
+    return unfilled;
+  }
+
+  #notice(name: string): void {
+    this.#sets.delete(name);
+    const { owners = [], settings } = this.#databases?.replication(name) ?? {};
+    if (settings === undefined) return;
+    this.#changed.add(name);
+    this.#maybeUnfilled.add(name);
+    this.#hintWindowMsMin = Math.min(this.#hintWindowMsMin, settings.hintWindowMs);
+    for (const { replaced = [] } of owners) for (const node of replaced) this.#replacedNodes.add(node);
+  }
+
+  /** Other nodes, or a disk that turned out to have forgotten writes, may change every set. */
+  #noticeSurroundings(): void {
+    const { nodes, renewedDisk } = this.#options;
+    const before = this.#surroundings;
+    this.#surroundings = JSON.stringify([nodes(), renewedDisk?.()]);
+    if (before === undefined || before === this.#surroundings) return;
+    for (const name of this.#databases?.names() ?? []) this.#notice(name);
+  }
+
+  /** Chosen owners stay; only the stand-ins follow the nodes. */
+  #placementOf(
+    { identity, owners, settings: { n } }: LeaderlessReplication,
+    nodes: readonly string[],
+  ): Placement {
     const { digest } = this.#options;
-    const placement =
-      owners === undefined
-        ? placementOf({ database: identity, nodes, n }, digest)
-        : placedAround(owners, { database: identity, nodes, n: 0 }, digest);
-    this.#placements.set(identity, { n, owners, nodes, placement });
-    return placement;
+    return owners === undefined
+      ? placementOf({ database: identity, nodes, n }, digest)
+      : placedAround(owners, { database: identity, nodes, n: 0 }, digest);
   }
 
   /** A replica on its founding disk is whole. On any other disk it is whole once it was filled. */
@@ -192,18 +244,10 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;
     return leaderless?.wholeSince() === since;
   }
+}
 
-  #readNames(databases: DatabasesOf<Own>): void {
-    this.#names.clear();
-    this.#sets.clear();
-    for (const name of databases.names()) {
-      const replication = databases.replication(name);
-      if (replication.settings !== undefined) this.#names.set(replication.identity, name);
-    }
-    for (const identity of this.#placements.keys()) {
-      if (!this.#names.has(identity)) this.#placements.delete(identity);
-    }
-  }
+function areSame(nodes: readonly string[], others: readonly string[]): boolean {
+  return nodes.length === others.length && nodes.every((node, at) => node === others[at]);
 }
 
 function placedAround(

@@ -19,7 +19,7 @@ export function replicaStatuses(
   { antiEntropy, hints, liveness, self }: Pick<ReplicasParts, 'antiEntropy' | 'hints' | 'liveness' | 'self'>,
 ): readonly ReplicaStatus[] {
   const healths = new Map(liveness.health().map((health) => [health.peer, health]));
-  const rounds = new Map(antiEntropy.past(set.identity).map((round) => [round.peer, round]));
+  const rounds = new Map(antiEntropy.past(set.database).map((round) => [round.peer, round]));
   return [...set.owners, ...set.standIns].map((node): ReplicaStatus => {
     const health = healths.get(node);
     const tally = hints.backlogs().get(node);

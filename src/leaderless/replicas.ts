@@ -5,6 +5,7 @@ import type { RouteWrites } from '../database/databases.ts';
 import { purgeInTurn } from '../database/local-writes.ts';
 import type { CopySource } from '../database/mending.ts';
 import type { PurgeOutcome } from '../database/model.ts';
+import { someNames } from '../database/some-names.ts';
 import type { QuorumWish } from '../database/writes.ts';
 import { failure } from '../errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -117,12 +118,13 @@ export class Replicas implements LeaderlessServices, Strategy {
   }
 
   async catchUp(databases: readonly string[]): Promise<readonly string[]> {
-    const behind: string[] = [];
-    for (const name of databases) {
-      const failed = (await this.compareNow(name)).filter(({ outcome }) => outcome === 'failed');
-      behind.push(...failed.map(({ peer }) => `writes to ${name} that only ${peer} has`));
-    }
-    return behind;
+    const failed = [...(await this.compareAll(databases))].flatMap(([name, rounds]) =>
+      rounds.filter(({ outcome }) => outcome === 'failed').map(({ peer }) => ({ name, peer })),
+    );
+    return [...new Set(failed.map(({ peer }) => peer))].map((peer) => {
+      const names = failed.filter((round) => round.peer === peer).map(({ name }) => name);
+      return `writes to ${someNames(names)} that only ${peer} has`;
+    });
   }
 
   replicasOf(database: string): readonly ReplicaStatus[] {
@@ -167,15 +169,18 @@ export class Replicas implements LeaderlessServices, Strategy {
     return this.#begun(this.#parts).antiEntropy.runNow(database);
   }
 
+  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly ComparedReplica[]>> {
+    return this.#begun(this.#parts).antiEntropy.runAll(databases);
+  }
+
   activeTasks(): readonly ActiveTask[] {
     const { antiEntropy, clock, rejoining } = this.#begun(this.#parts);
     const at = { node: this.sets.self, nowMs: clock.now() };
-    const round = antiEntropy.present();
-    const fills = this.sets.all().flatMap((set) => {
+    const fills = this.sets.unfilled().flatMap((set) => {
       const fill = rejoining.progress(set);
       return fill === undefined ? [] : [shownFill(set.database.name, fill, at)];
     });
-    return [...fills, ...(round === undefined ? [] : [shownTask(round, at)])];
+    return [...fills, ...antiEntropy.present().map((round) => shownTask(round, at))];
   }
 
   figures(): LeaderlessFigures {

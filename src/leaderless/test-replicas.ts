@@ -13,7 +13,7 @@ import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
 import { hintLimitsDefault } from './core/hints.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
 import { settingsFrom } from './core/presets.ts';
-import { openReplicas } from './open-replicas.ts';
+import { type OpenReplicasOptions, openReplicas } from './open-replicas.ts';
 import { Replicas } from './replicas.ts';
 
 export interface ReplicaNode {
@@ -37,6 +37,9 @@ interface StartOptions {
   readonly clock?: Clock;
   /** Names of the members of the cluster; default all nodes. */
   readonly members?: () => readonly string[];
+  readonly cluster?: OpenReplicasOptions['cluster'];
+  /** Called before each request of another node is answered. It may throw a refusal. */
+  readonly onRequest?: (kind: number) => void;
   /** Limits of the links to other nodes. */
   readonly limits?: Partial<PeerLimits>;
 }
@@ -81,6 +84,8 @@ export async function startReplica(
     limits = {},
     members,
     names,
+    cluster,
+    onRequest,
     renewedDisk = () => undefined,
     settings,
     store = createMemoryStore(),
@@ -90,7 +95,10 @@ export async function startReplica(
   const defects: unknown[] = [];
   const node = await startNode(name, {
     onMessage: inbox.onMessage,
-    onRequest: inbox.onRequest,
+    onRequest: (from, kind, bytes) => {
+      onRequest?.(kind);
+      return inbox.onRequest(from, kind, bytes);
+    },
     onDefect: (error) => defects.push(error),
     limits,
   });
@@ -114,6 +122,7 @@ export async function startReplica(
   });
   const opened = await openReplicas(replicas, {
     inbox,
+    ...(cluster && { cluster }),
     databases,
     store,
     clock,

@@ -54,6 +54,8 @@ export const messages = {
   replicaRead: { kind: 55, form: 'request', by: 'leaderless/peer-desk.ts' },
   /** A question for a part of a document that does not fit into one frame. */
   replicaPart: { kind: 56, form: 'request', by: 'leaderless/peer-desk.ts' },
+  /** A question whether the hash trees of many databases have these roots. */
+  replicaRoots: { kind: 57, form: 'request', by: 'leaderless/peer-desk.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', by: 'multi-leader/roaming-clients.ts' },

@@ -52,6 +52,8 @@ export interface LeaderlessServices {
   hearGraves(database: string, id: string): Promise<boolean>;
   /** Compares this node's replica with all others. @throws TercetError */
   compareNow(database: string): Promise<readonly ComparedReplica[]>;
+  /** Does the same as {@link compareNow} for many databases, with few messages for those that are equal. */
+  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly ComparedReplica[]>>;
   activeTasks(): readonly ActiveTask[];
   figures(): LeaderlessFigures;
 }

@@ -74,3 +74,10 @@ export function oldTombstones<Found extends Tombstone>(
   if (young >= 0) return { due: timed.slice(0, young), through: timed[young]!.sequence - 1 };
   return { due: timed, through: found.through };
 }
+
+/** The time at which the next of these deletions, or movements of checkpoints, becomes old. Infinity when all are old. */
+export function nextLookMs(momentsMs: readonly number[], { horizonMs, nowMs }: HorizonTimes): number {
+  return momentsMs
+    .filter((ms) => nowMs - ms <= horizonMs)
+    .reduce((first, ms) => Math.min(first, ms + horizonMs + 1), Number.POSITIVE_INFINITY);
+}

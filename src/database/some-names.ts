@@ -1,0 +1,9 @@
+/** Keeps a message readable that is about very many databases. */
+
+const namedMax = 5;
+
+/** `a, b`, or `a, b, c, d, e and 9995 more`. */
+export function someNames(names: readonly string[]): string {
+  const named = names.toSorted().slice(0, namedMax).join(', ');
+  return names.length > namedMax ? `${named} and ${names.length - namedMax} more` : named;
+}
