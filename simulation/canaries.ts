@@ -6,12 +6,13 @@
  * simulated application.
  */
 
+import type { JoiningStep } from '../src/log/group/joining.ts';
 import { asIndex, asTerm, plus } from '../src/log/group/raft/entry.ts';
 import type { DurableState, LogWrite, RaftEffect, RaftEvent } from '../src/log/group/raft/events.ts';
 import { entriesBetween } from '../src/log/group/raft/log.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { Raft } from '../src/log/group/raft/state.ts';
-import type { Core } from '../src/replication/strategy.ts';
+import type { Core, NodeId } from '../src/replication/strategy.ts';
 import { majorityMatch } from './replica.ts';
 
 type RaftCore = Core<RaftEvent, RaftEffect>;
@@ -20,6 +21,7 @@ export interface Canary {
   readonly core?: (core: RaftCore, raft: Raft) => RaftCore;
   readonly logWrite?: (write: LogWrite) => LogWrite;
   readonly onRestart?: (durable: DurableState) => DurableState;
+  readonly joiningStep?: (step: JoiningStep, node: NodeId, raft: Raft) => JoiningStep;
   /** The disk says that a batch is durable before it is. */
   readonly tellsBeforeSync?: boolean;
   /** Linearizable reads are answered from the state that this node has applied. */
@@ -135,6 +137,21 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { keepsIdentity: true },
     profile: 'wipe',
     seedsMax: 10,
+  },
+  'both-disks-count': {
+    explanation: "a node's new disk gets its vote while the lost one still counts",
+    canary: {
+      joiningStep: (step, node) =>
+        typeof step === 'object' && step.kind === 'leave_behind' ? { kind: 'promote_learner', node } : step,
+    },
+    profile: 'refill',
+    seedsMax: 20,
+  },
+  'second-vote-kept': {
+    explanation: 'a forced leader waits for the lost disk of the first node that it took in',
+    canary: { joiningStep: (step, _node, { role }) => (role.kind === 'leader' ? step : 'not_leader') },
+    profile: 'regrow',
+    seedsMax: 20,
   },
   'side-not-fenced': {
     explanation: 'nodes ignore a membership that was forced on other nodes',

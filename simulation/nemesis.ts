@@ -7,6 +7,7 @@
 
 import { assert } from '../src/errors.ts';
 import { asTerm } from '../src/log/group/raft/entry.ts';
+import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Canary } from './canaries.ts';
 import type { Cluster, LeaderMoment } from './cluster.ts';
 import { Copies } from './copies.ts';
@@ -45,6 +46,8 @@ export class Nemesis {
   readonly #copies: Copies;
   #isActive = true;
   #hasForced = false;
+  /** The one node that may lose its disk while it is being taken in. */
+  #unlucky: SimulatedNode | undefined;
 
   constructor({ world, cluster, operator, profile, faults, canary }: NemesisOptions) {
     this.#world = world;
@@ -62,6 +65,8 @@ export class Nemesis {
       this.#cluster.watch((moment, node) => this.#strikeNewLeader(moment, node));
     }
     if (this.#faults.includes('figure_8')) this.#stageFigureEight();
+    if (this.#faults.includes('wipe_again'))
+      this.#operator.watch((node, change) => this.#wipeAgain(node, change));
     this.#next();
   }
 
@@ -146,6 +151,7 @@ export class Nemesis {
         return this.#isolate(this.#cluster.leader() ?? this.#victim());
       case 'new_leader':
       case 'figure_8':
+      case 'wipe_again':
       case 'witness':
         // These faults wait for their moments, see start(), or last for the whole run.
         return;
@@ -168,6 +174,8 @@ export class Nemesis {
         return this.#cluster.leader()?.request((id) => ({ kind: 'transfer', id, to: undefined }));
       case 'membership':
         return this.#changeMembership();
+      case 'demotion':
+        return this.#demote(this.#victim());
       case 'copy':
         return this.#copies.strike(this.#victim(), (mend) => this.#later(mend));
       case 'move':
@@ -252,6 +260,25 @@ export class Nemesis {
     const isLast =
       !this.#operator.isIdle() || this.#cluster.hasStaleMember() || !this.#cluster.isMajority(rest);
     if (isLast) return;
+    this.#unlucky = node;
+    this.#empty(node);
+  }
+
+  /** Does not ask whether the cluster can spare the disk: the steps that take a node in have to see to that. */
+  #wipeAgain(node: SimulatedNode, change: MembershipChange): void {
+    if (!this.#isActive || !this.#random.chance(change.kind === 'promote_learner' ? 0.6 : 0.2)) return;
+    this.#unlucky ??= node;
+    // Other nodes that are on their way in are held up, so that their votes do not hide the loss.
+    const waiting = this.#cluster.membership().filter(({ id, kind }) => kind === 'learner' && id !== node.id);
+    this.#crash(waiting.map(({ id }) => this.#cluster.node(id)).filter((other) => other !== node));
+    this.#world.after(microsecondsOf(this.#random.between(0, this.#random.pick([5, 200]))), () => {
+      if (!this.#isActive || node !== this.#unlucky) return;
+      this.#note('strikes', 'wipe_again');
+      this.#empty(node);
+    });
+  }
+
+  #empty(node: SimulatedNode): void {
     this.#cluster.wipe(node);
     this.#operator.takeIn([node]);
     this.#later(() => node.start());
@@ -309,6 +336,14 @@ export class Nemesis {
           ? { kind: this.#kindToBe(outside), node: outside.id }
           : { kind: 'remove' as const, node: this.#victim().id };
     this.#cluster.leader()?.request((id) => ({ kind: 'change_membership', id, change }));
+  }
+
+  #demote(node: SimulatedNode): void {
+    const successor = this.#cluster.membership().find(({ kind }) => kind === 'learner')?.id;
+    const leader = this.#cluster.leader();
+    if (successor === undefined || node === leader) return;
+    const change = { kind: 'demote', node: node.id, successor } as const;
+    leader?.request((id) => ({ kind: 'change_membership', id, change }));
   }
 
   /** A removed witness may return as a witness or as a learner, with its present disk. */

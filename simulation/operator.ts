@@ -6,6 +6,8 @@
  * (joining.ts).
  */
 
+import type { JoiningStep } from '../src/log/group/joining.ts';
+import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Cluster } from './cluster.ts';
 import type { SimulatedNode } from './simulated-node.ts';
 import { microsecondsOf, type World } from './world.ts';
@@ -22,6 +24,7 @@ export class Operator {
   readonly #options: OperatorOptions;
   readonly #joining = new Set<string>();
   #reachable: readonly SimulatedNode[];
+  #watch: ((node: SimulatedNode, change: MembershipChange) => void) | undefined;
 
   constructor(options: OperatorOptions) {
     this.#options = options;
@@ -44,6 +47,11 @@ export class Operator {
     for (const { name } of nodes) this.#joining.add(name);
   }
 
+  /** Calls back after each change that brings a node one step further in. */
+  watch(see: (node: SimulatedNode, change: MembershipChange) => void): void {
+    this.#watch = see;
+  }
+
   /** Whether every node that should be a member is one. */
   isIdle(): boolean {
     return this.#joining.size === 0;
@@ -55,7 +63,27 @@ export class Operator {
     const leader = cluster.leader();
     const mayBeAsked = leader !== undefined && leader.lineage() === cluster.lineage();
     if (mayBeAsked && this.#reachable.includes(leader)) this.#takeNextIn(leader);
-    else if (appointsLeaders) this.#appoint();
+    else {
+      this.#askFollowers();
+      if (appointsLeaders) this.#appoint();
+    }
+  }
+
+  /** A node that finds no leader asks every other node to take it in. */
+  #askFollowers(): void {
+    const up = this.#reachable.filter((node) => node.isUp());
+    for (const node of up.filter(({ name }) => this.#joining.has(name))) {
+      for (const asked of up.filter((other) => !other.isLeader())) this.#takeStep(asked, node);
+    }
+  }
+
+  #takeStep(asked: SimulatedNode, node: SimulatedNode): JoiningStep {
+    const step = asked.joiningStep(node.id);
+    if (typeof step === 'object') {
+      asked.request((id) => ({ kind: 'change_membership', id, change: step }));
+      this.#watch?.(node, step);
+    }
+    return step;
   }
 
   /** Adds one of the working nodes. A node that is cut off for good would only add a vote that is missing. */
@@ -63,13 +91,10 @@ export class Operator {
     const { cluster } = this.#options;
     const name = [...this.#joining].find((each) => this.#reachable.includes(cluster.node(each)));
     if (name === undefined) return;
-    const { id } = cluster.node(name);
-    const step = leader.joiningStep(id);
+    const step = this.#takeStep(leader, cluster.node(name));
     // Other nodes have their turn if this one is slow.
     this.#joining.delete(name);
     if (step !== 'already_so') this.#joining.add(name);
-    if (typeof step === 'object')
-      leader.request((request) => ({ kind: 'change_membership', id: request, change: step }));
   }
 
   /** Appoints the voter with the longest log, which can be elected. A node that is no voter would refuse. */

@@ -37,10 +37,14 @@ export const faultKinds = [
   'copy',
   /** A node comes back at another address, often while others are down. */
   'move',
+  /** A node that is being taken in loses its disk, right after any of the steps. */
+  'wipe_again',
+  /** A voter gives up its vote for a learner that is to replace it. */
+  'demotion',
 ] as const;
 
 /** Faults with profiles of their own, which `all` leaves out. */
-const ownStories: readonly FaultKind[] = ['figure_8', 'copy', 'move'];
+const ownStories: readonly FaultKind[] = ['figure_8', 'copy', 'move', 'wipe_again', 'demotion'];
 
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -89,6 +93,10 @@ const profiles: Readonly<Record<string, Profile>> = {
   },
   'figure-8': { ...usual, faults: ['figure_8'] },
   wipe: { ...usual, faults: ['wipe', 'crash', 'partition', 'membership', 'transfer'] },
+  refill: { ...usual, faults: ['wipe', 'wipe_again', 'crash', 'partition', 'transfer'] },
+  /** Disks are lost while the group of a forced leader grows again. */
+  regrow: { ...usual, faults: ['force', 'wipe_again'] },
+  replace: { ...usual, faults: ['membership', 'demotion', 'crash', 'partition', 'transfer'] },
   force: { ...usual, faults: ['force', 'crash', 'partition', 'isolate_leader', 'bad_links'] },
   /** The state that replaces a given-up one takes long to reach the disk. */
   'slow-force': { ...usual, faults: ['force', 'slow_disk', 'isolate_leader'] },

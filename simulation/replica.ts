@@ -219,7 +219,8 @@ export class Replica {
   }
 
   joiningStep(id: NodeId): JoiningStep {
-    return nextJoiningStep(this.#raft, { id, was: undefined, url: undefined }, () => true);
+    const step = nextJoiningStep(this.#raft, { id, was: undefined, url: undefined }, () => true);
+    return this.#start.canary.joiningStep?.(step, id, this.#raft) ?? step;
   }
 
   /** A witness also counts the entries that it was told to skip. */

@@ -138,6 +138,13 @@ function runPhases({ world, cluster, operator, workload, nemesis }: Running, sec
   workload.start();
   nemesis.start();
   world.runUntil(microsecondsOf(seconds * 1_000));
+  const hasMajority = () => cluster.isMajority(cluster.nodes.map(({ id }) => id));
+  if (!hasMajority()) {
+    // The first voter of a group takes back the vote of a second one, once that node is back with an empty disk.
+    nemesis.healAll();
+    world.runUntil(world.now() + microsecondsOf(livenessSeconds * 1_000));
+    if (!hasMajority()) return [{ checker: 'liveness', message: 'the group needs the vote of a lost disk' }];
+  }
   workload.probe(nemesis.healMajority());
   const healedAt = world.now();
   const dueAt = healedAt + microsecondsOf(livenessSeconds * 1_000);

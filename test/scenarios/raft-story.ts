@@ -46,7 +46,7 @@ interface Story {
 
 type Command = (story: Story, words: readonly string[]) => void;
 
-type Change = Exclude<MembershipChange['kind'], 'move'>;
+type Change = Exclude<MembershipChange['kind'], 'demote' | 'move'>;
 
 const changeKinds: Readonly<Record<string, Change>> = {
   'add-learner': 'add_learner',

@@ -57,6 +57,12 @@ describe('simulation: three and five nodes under every fault', () => {
     }
   });
 
+  it.each(['refill', 'regrow', 'replace'])('keeps its majority through changes of members: %s', (profile) => {
+    for (let seed = 1; seed <= 4; seed += 1) {
+      expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile })).toBeUndefined();
+    }
+  });
+
   it.each(keptSeeds())('seed $seed of $nodes nodes under $profile: $cause', (chosen) => {
     expect(failureOf(chosen)).toBeUndefined();
   });

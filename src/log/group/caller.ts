@@ -108,14 +108,13 @@ export class GroupCaller {
   async #answer(call: GroupCall): Promise<CallAnswer> {
     const { desk, replica } = this.#home;
     if (call.op === 'hello') return { kind: 'hello', hello: this.#ownHello() };
+    if (call.op === 'join') return this.#join(call.joining);
     if (replica?.raft.role.kind !== 'leader') return { kind: 'elsewhere' };
     switch (call.op) {
       case 'transfer':
         return { kind: 'transfer', outcome: await desk.transfer(call.to) };
       case 'change':
         return { kind: 'change', outcome: await desk.change(call.change) };
-      case 'join':
-        return { kind: 'change', outcome: await this.#join(call.joining) };
     }
   }
 
@@ -126,13 +125,14 @@ export class GroupCaller {
     return { id, names: this.#names, founders: record?.founders, last };
   }
 
-  #join(joining: Joining): MembershipOutcome | Promise<MembershipOutcome> {
+  async #join(joining: Joining): Promise<CallAnswer> {
     const { replica, desk, options } = this.#home;
     // A node that may not found a group was given no names by an operator. It has only learned which nodes there are, and not
     // what they are to be.
     const isPeer =
       options.isExpected ?? ((name: string) => options.mayFound !== false && options.peers.includes(name));
     const step = replica === undefined ? 'not_leader' : nextJoiningStep(replica.raft, joining, isPeer);
-    return typeof step === 'string' ? step : desk.change(step);
+    if (step === 'not_leader') return { kind: 'elsewhere' };
+    return { kind: 'change', outcome: typeof step === 'string' ? step : await desk.change(step) };
   }
 }

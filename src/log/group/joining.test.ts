@@ -1,11 +1,111 @@
-import { expect, it } from 'vitest';
-import type { NodeId } from '../../replication/strategy.ts';
-import { nextJoiningStep } from './joining.ts';
-import { groupLedBy, replicaOf } from './raft/test-group.ts';
+import { describe, expect, it } from 'vitest';
+import { type JoiningStep, nextJoiningStep } from './joining.ts';
+import { membershipOf } from './raft/log-changes.ts';
+import {
+  crash,
+  give,
+  groupLedBy,
+  join,
+  leaderOf,
+  nextId,
+  nodeId,
+  replicaOf,
+  restart,
+  settle,
+  type TestGroup,
+  tick,
+} from './raft/test-group.ts';
+
+const disk = (name: string, number = 1) => nodeId(`${name}#${String(number).padStart(8, '0')}`);
+const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];
+/** Long enough for a leader without a majority to step down, and for an election. */
+const longTicks = 60;
+
+/** Starts the node if it does not run, lets it ask n1 so many times, and returns the last answer. All but n3 are peers. */
+function ask(group: TestGroup, node: string, times: number): JoiningStep | undefined {
+  const id = nodeId(node);
+  if (!group.replicas.has(id)) join(group, id);
+  const asked = replicaOf(group, n1);
+  let step: JoiningStep | undefined;
+  for (let done = 0; done < times; done += 1) {
+    step = nextJoiningStep(asked.raft, { id }, (name) => name !== 'n3');
+    if (typeof step === 'object')
+      give(group, asked, { kind: 'change_membership', id: nextId(), change: step });
+    settle(group);
+    tick(group, longTicks);
+  }
+  return step;
+}
+
+function lose(group: TestGroup, id: string): void {
+  crash(replicaOf(group, id));
+  tick(group, longTicks);
+}
+
+function known(group: TestGroup): readonly string[] {
+  const { leftBehind = [], members = [] } = membershipOf(replicaOf(group, n1).raft) ?? {};
+  return [...members.map(({ id, kind }) => `${id} ${kind}`), ...leftBehind.map(({ id }) => `${id} behind`)];
+}
 
 it('a node that leads on its new disk has its old one removed', () => {
-  const [before, now, other] = ['n1#00000001', 'n1#0000000f', 'n2#00000002'];
-  const { raft } = replicaOf(groupLedBy([now, before, other]), now);
-  const joining = { id: now as NodeId };
-  expect(nextJoiningStep(raft, joining, () => true)).toEqual({ kind: 'remove', node: before });
+  const before = disk('n1', 2);
+  const { raft } = replicaOf(groupLedBy([n1, before, n2]), n1);
+  expect(nextJoiningStep(raft, { id: n1 }, () => true)).toEqual({ kind: 'remove', node: before });
+});
+
+describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after the other', (kind) => {
+  it.each([1, 2, 3, 4, 5])('each after %i steps, costs no leader and becomes what it was', (steps) => {
+    const group = groupLedBy([n1, n2, `${n3}:${kind}`]);
+    for (let number = 1; number <= 10; number += 1) {
+      lose(group, disk('n3', number));
+      expect(leaderOf(group)?.id).toBe(n1);
+      ask(group, disk('n3', number + 1), steps);
+    }
+    expect(ask(group, disk('n3', 11), 20)).toBe('already_so');
+    expect(known(group)).toEqual([`${n1} voter`, `${n2} voter`, `${disk('n3', 11)} ${kind}`]);
+  });
+});
+
+it('a new node gets no vote while a silent voter would make the group depend on it', () => {
+  const group = groupLedBy([n1, n2, n3]);
+  crash(replicaOf(group, n3));
+  expect(ask(group, n4, 3)).toBe('no_majority');
+  expect(known(group)).toContain(`${n4} learner`);
+  restart(group, replicaOf(group, n3));
+  expect(ask(group, n4, 3)).toBe('already_so');
+  expect(known(group)).toContain(`${n4} voter`);
+});
+
+describe('a group that has grown from one voter to two', () => {
+  const again = disk('n2', 2);
+
+  function grown(stepsOfThird: number): TestGroup {
+    const group = groupLedBy([n1]);
+    ask(group, n2, 2);
+    ask(group, n4, stepsOfThird);
+    lose(group, n4);
+    lose(group, n2);
+    expect(leaderOf(group)).toBeUndefined();
+    return group;
+  }
+
+  it('goes on when the second one loses its disk before the third one votes', () => {
+    const group = grown(1);
+    expect(ask(group, again, 5)).toBe('already_so');
+    expect(known(group)).toEqual([`${n1} voter`, `${n4} learner`, `${again} voter`]);
+  });
+
+  it('waits for an operator when no third node is on its way', () => {
+    expect(ask(grown(0), again, 1)).toBe('not_leader');
+  });
+
+  it('waits for an operator when the third one has voted, because the other two may have gone on', () => {
+    expect(ask(grown(2), again, 1)).toBe('not_leader');
+  });
+
+  it('waits for an operator after the first one has restarted', () => {
+    const group = grown(1);
+    restart(group, replicaOf(group, n1));
+    expect(ask(group, again, 1)).toBe('not_leader');
+  });
 });

@@ -17,7 +17,7 @@ import type { GroupHome } from './home.ts';
 import { moveToAnnounce } from './moved-member.ts';
 import { nameOf } from './node-id.ts';
 import { asIndex } from './raft/entry.ts';
-import { membershipOf } from './raft/log-changes.ts';
+import { isMembershipCommitted, membershipOf } from './raft/log-changes.ts';
 import type { GroupReplica } from './replica.ts';
 import { type Split, SplitWatch } from './split.ts';
 import { encodeThrough, LogMeter, truncatableThrough } from './truncation.ts';
@@ -118,9 +118,11 @@ export class GroupUpkeep {
     const known = [...members, ...leftBehind];
     const hasOldDisk = known.some((each) => each.id !== id && each.name === options.self);
     const isIn = member !== undefined && member.kind !== 'learner' && !hasOldDisk && !fencedOut;
+    // The next leader may take back a step that is not committed, and this node has to ask for it again then.
+    const isFinal = isMembershipCommitted(replica.raft);
     if (member !== undefined && !fencedOut) await this.#announce(replica);
     if (isIn || !(record.isJoining || fencedOut)) {
-      if (record.isJoining) await this.#home.changeRecord(settled(record));
+      if (record.isJoining && isFinal) await this.#home.changeRecord(settled(record));
       return;
     }
     const was = fencedOut ? member?.kind : record.was;

@@ -60,8 +60,9 @@ export interface Membership {
    */
   readonly lineage: Term;
   /**
-   * Members that a forced membership left behind, until they are taken in again or removed. They do not count, but the leader
-   * still speaks to them, because no other node would tell them. Never empty; absent if there are none.
+   * Members that a forced membership left behind, or whose disks are lost, until their nodes are taken in again or removed. They
+   * do not count, but the leader still speaks to them, because no other node would tell them. Never empty; absent if there are
+   * none.
    */
   readonly leftBehind?: readonly Member[];
 }

@@ -63,7 +63,11 @@ function recoveredBy(replica: Replica): string[] {
   );
 }
 
-function change(group: TestGroup, kind: Exclude<MembershipChange['kind'], 'move'>, node: string): void {
+function change(
+  group: TestGroup,
+  kind: Exclude<MembershipChange['kind'], 'demote' | 'move'>,
+  node: string,
+): void {
   const leader = leaderOf(group)!;
   give(group, leader, { kind: 'change_membership', id: nextId(), change: { kind, node: nodeId(node) } });
   tick(group, 3);

@@ -34,6 +34,11 @@ export function membershipOf(raft: Raft): Membership | undefined {
   return raft.memberships.at(-1)?.membership;
 }
 
+/** Whether the membership in force is committed, so that no later leader takes it back. */
+export function isMembershipCommitted({ commit, memberships }: Raft): boolean {
+  return (memberships.at(-1)?.index ?? 0) <= commit;
+}
+
 /** The membership in force at `index`. */
 export function membershipAt({ memberships }: Raft, index: LogIndex): Membership | undefined {
   return memberships.findLast((placed) => placed.index <= index)?.membership;

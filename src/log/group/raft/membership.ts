@@ -22,6 +22,10 @@ export type MembershipChange =
   | { readonly kind: 'add_witness'; readonly node: NodeId; readonly url?: string }
   /** A learner that has caught up becomes a voter. */
   | { readonly kind: 'promote_learner'; readonly node: NodeId }
+  /** A member gives up its vote and becomes a learner, once the learner that is to replace it has caught up. */
+  | { readonly kind: 'demote'; readonly node: NodeId; readonly successor: NodeId }
+  /** A member whose disk is lost stops being one. Its node is expected back with another disk. */
+  | { readonly kind: 'leave_behind'; readonly node: NodeId }
   /** A member is reached elsewhere from now on; who counts does not change. */
   | { readonly kind: 'move'; readonly node: NodeId; readonly url: string }
   /** Removes a member, or one that was left behind and is not expected back any more. */
@@ -42,6 +46,10 @@ export function changed(membership: Membership, change: MembershipChange): Chang
       return added(membership, change, 'witness');
     case 'promote_learner':
       return promoted(membership, change.node);
+    case 'demote':
+      return demoted(membership, change.node);
+    case 'leave_behind':
+      return leftBehindBy(membership, change.node);
     case 'move':
       return moved(membership, change);
     case 'remove':
@@ -66,6 +74,19 @@ function promoted(membership: Membership, node: NodeId): ChangeResult {
   return withMembers(membership, replaced(membership, { ...member, kind: 'voter' }));
 }
 
+function demoted(membership: Membership, node: NodeId): ChangeResult {
+  const member = memberOf(membership, node);
+  if (member === undefined) return { kind: 'no_such_member' };
+  if (member.kind === 'learner') return { kind: 'already_so' };
+  return withMembers(membership, replaced(membership, { ...member, kind: 'learner' }));
+}
+
+function leftBehindBy(membership: Membership, node: NodeId): ChangeResult {
+  const member = memberOf(membership, node);
+  if (member === undefined) return { kind: 'no_such_member' };
+  return removed(withLeftBehind(membership, [...(membership.leftBehind ?? []), member]), node);
+}
+
 function moved(
   membership: Membership,
   { node, url }: { readonly node: NodeId; readonly url: string },
@@ -86,12 +107,12 @@ function removed(membership: Membership, node: NodeId): ChangeResult {
     return kept === membership ? { kind: 'no_such_member' } : { kind: 'changed', membership: kept };
   }
   const rest = membership.members.filter((member) => member.id !== node);
-  // Witnesses alone could elect no leader, and hold no document.
-  if (!rest.some((member) => member.kind === 'voter')) return { kind: 'last_voter' };
   return withMembers(membership, rest);
 }
 
 function withMembers(membership: Membership, members: readonly Member[]): ChangeResult {
+  // Witnesses alone could elect no leader, and hold no document.
+  if (!members.some((member) => member.kind === 'voter')) return { kind: 'last_voter' };
   return { kind: 'changed', membership: { ...membership, members } };
 }
 

@@ -90,6 +90,7 @@ export function createRaft({ self, options, durable, now, random }: RaftSetup): 
     ...hardState,
     log: createLog(start, entries),
     isLogAsFound: true,
+    aloneIn: undefined,
     epochs: [...start.epochs, ...epochsIn(entries)],
     memberships: [...placedAt(start), ...membershipsIn(entries)],
     commit: greater(start.index, applied),

@@ -1,12 +1,13 @@
 /** Changes the members of a leader's group, one at a time; membership.ts says why. */
 
 import { majorityOf } from '../../../replication/quorum.ts';
+import type { NodeId } from '../../../replication/strategy.ts';
 import type { Membership } from './entry.ts';
 import type { MembershipOutcome } from './events.ts';
 import { lastIndex } from './log.ts';
-import { appendOwn, membershipOf } from './log-changes.ts';
+import { appendOwn, isMembershipCommitted, membershipOf } from './log-changes.ts';
 import type { MembershipChange } from './membership.ts';
-import { changed, electors } from './membership.ts';
+import { changed, electors, hasSay } from './membership.ts';
 import { notify } from './outbox.ts';
 import { syncProgress } from './replicate.ts';
 import type { LeaderRole, Raft } from './state.ts';
@@ -16,7 +17,7 @@ export function changeMembership(raft: Raft, id: number, change: MembershipChang
   const { role } = raft;
   const membership = membershipOf(raft);
   if (role.kind !== 'leader' || membership === undefined) {
-    end('not_leader');
+    end(takeVoteBack(raft, change));
     return;
   }
   const obstacle = obstacleTo(raft, role, change);
@@ -33,25 +34,72 @@ export function changeMembership(raft: Raft, id: number, change: MembershipChang
     end('no_majority');
     return;
   }
+  if (electors(membership).length === 1) raft.aloneIn = raft.term;
+  if (!isNeededIn(result.membership, raft.self)) raft.aloneIn = undefined;
   const index = appendOwn(raft, { kind: 'membership', membership: result.membership });
   role.change = { id, index };
   syncProgress(raft, role);
+}
+
+/** Whether every majority includes this member. */
+function isNeededIn(membership: Membership, node: NodeId): boolean {
+  const counted = electors(membership);
+  return counted.length <= 2 && counted.some(({ id }) => id === node);
+}
+
+/**
+ * Whether this replica may go on without the second elector, although it has stepped down for lack of that one's answers.
+ *
+ * The replica led alone in this term, and has given no vote since. So no other leader was elected, and its log has every
+ * committed entry. It may still append in its term, as a leader may that has not noticed the silence yet. A restart ends this
+ * right, because the replica may have sent a membership that its own disk did not get.
+ */
+export function mayTakeVoteBack(raft: Raft, from: NodeId): boolean {
+  return raft.aloneIn === raft.term && from !== raft.self && hasSay(membershipOf(raft), raft.lineage);
+}
+
+/** The only change that a replica makes while it does not lead. Its next election commits the change. */
+function takeVoteBack(raft: Raft, change: MembershipChange): MembershipOutcome {
+  const membership = membershipOf(raft);
+  if (membership === undefined || change.kind !== 'leave_behind' || !mayTakeVoteBack(raft, change.node))
+    return 'not_leader';
+  const result = changed(membership, change);
+  if (result.kind !== 'changed') return result.kind;
+  appendOwn(raft, { kind: 'membership', membership: result.membership });
+  return 'unknown';
 }
 
 function obstacleTo(raft: Raft, role: LeaderRole, change: MembershipChange): MembershipOutcome | undefined {
   // The erratum to thesis §4.1: an earlier change may still be alive until the leader has committed an entry of its own term.
   if (raft.commit < role.epochIndex) return 'not_ready';
   if (role.transfer !== undefined) return 'transferring';
-  const latest = raft.memberships.at(-1);
-  if (latest !== undefined && latest.index > raft.commit) return 'change_in_progress';
-  if (change.kind !== 'promote_learner') return undefined;
-  const progress = role.progress.get(change.node);
-  if (progress === undefined || latest === undefined) return undefined;
-  // A learner gives no vote before it has a membership, however short the log is. As a voter it would only make a majority harder
-  // to reach.
-  const hasJoined = progress.match >= latest.index;
-  const isNear = lastIndex(raft.log) - progress.match <= raft.options.promotionLagEntriesMax;
-  return hasJoined && isNear ? undefined : 'lagging';
+  if (!isMembershipCommitted(raft)) return 'change_in_progress';
+  if (change.kind !== 'promote_learner' && change.kind !== 'demote') return undefined;
+  return isCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node)
+    ? undefined
+    : 'lagging';
+}
+
+/** Whether a learner could vote and confirm writes at once. Otherwise it would only make a majority harder to reach. */
+export function isCaughtUp(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+  const last = lastIndex(raft.log);
+  const lag = last - (role.progress.get(id)?.match ?? last);
+  return hasMembership(raft, role, id) && lag <= raft.options.promotionLagEntriesMax;
+}
+
+/** Whether a member takes part. A member that stopped a moment ago still seems to be in touch, but confirms no change. */
+export function isFollowing(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+  return isInTouch(raft, role, id) && hasMembership(raft, role, id);
+}
+
+/** A learner gives no vote before it has a membership, however short the log is. */
+function hasMembership(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+  const match = role.progress.get(id)?.match ?? lastIndex(raft.log);
+  return match >= (raft.memberships.at(-1)?.index ?? 0);
+}
+
+function isInTouch(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+  return raft.now - (role.progress.get(id)?.heardAt ?? raft.now) < raft.options.electionTicksMin;
 }
 
 /**
@@ -59,9 +107,8 @@ function obstacleTo(raft: Raft, role: LeaderRole, change: MembershipChange): Mem
  * could take the change back. A new member counts as in touch, because the node has just spoken with it.
  */
 function isBeyondReach(raft: Raft, role: LeaderRole, next: Membership): boolean {
-  const isHeard = (heardAt: number) => raft.now - heardAt < raft.options.electionTicksMin;
   const counted = electors(next);
-  const inTouch = counted.filter(({ id }) => isHeard(role.progress.get(id)?.heardAt ?? raft.now));
+  const inTouch = counted.filter(({ id }) => isInTouch(raft, role, id));
   return inTouch.length < majorityOf(counted.length);
 }
 

@@ -156,6 +156,8 @@ export interface Raft {
   readonly log: Log;
   /** Whether the log still has all entries that were at its end when this life began. */
   isLogAsFound: boolean;
+  /** The term in which this replica led as the only elector, in this life, as long as every majority since has needed it. */
+  aloneIn: Term | undefined;
   /** Read from the log, oldest first. */
   epochs: Epoch[];
   /** Read from the log, oldest first; the last is in force. Empty: not taken into a group yet. */
