@@ -15,11 +15,13 @@ const changeMsMax = 60_000;
 const retryMs = 500;
 /** Leaders refuse a change for a moment while the leader changes or another change is under way. */
 const refusalsMax = 20;
+const leaderMsMax = 5_000;
 
 export interface Admission {
   readonly name: string;
   readonly kind: string;
   readonly url: string | null;
+  readonly warning?: string;
 }
 
 export interface Removal {
@@ -33,8 +35,9 @@ export function addNode(
   return node.json('POST', '/_cluster/nodes', { timeoutMs: changeMsMax, body });
 }
 
-export function promoteNode(node: RunningNode, name: string): Promise<Admission> {
-  const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote`;
+export function promoteNode(node: RunningNode, name: string, replaced?: string): Promise<Admission> {
+  const query = replaced === undefined ? '' : `?replaces=${encodeURIComponent(replaced)}`;
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote${query}`;
   return node.json('POST', path, { timeoutMs: changeMsMax });
 }
 
@@ -77,8 +80,10 @@ export async function replaceNode(
   const kind = await kindOf(node, by);
   if (kind === undefined) await addNode(node, { name: by, url, kind: 'learner' });
   progress.print(`${by} belongs to the cluster`);
-  if (kind !== 'voter') await patiently(() => promoteNode(node, by), passing());
+  const promoted =
+    kind === 'voter' ? undefined : await patiently(() => promoteNode(node, by, name), passing());
   progress.print(`${by} is a voter`);
+  if (promoted?.warning !== undefined) progress.print(promoted.warning);
   return removeNode(node, { name, waits: true, isForced: false });
 }
 
@@ -93,11 +98,15 @@ type Answer = NonNullable<RunningNodeError['answer']>;
 
 /**
  * Decides which refusals are repeated: that of a learner that still lags, for as long as it catches up, and other passing ones
- * (503) fewer than `refusalsMax` times.
+ * (503) fewer than `refusalsMax` times. A node waits for an election before it says that nobody leads, so that refusal is repeated
+ * only for `leaderMsMax`.
  */
 function passing(): (answer: Answer) => boolean {
   let refusals = 0;
-  return ({ reason, status }) => {
+  let unledSince: number | undefined;
+  return ({ error, reason, status }) => {
+    unledSince = error === 'no_leader' ? (unledSince ?? performance.now()) : undefined;
+    if (unledSince !== undefined && performance.now() - unledSince >= leaderMsMax) return false;
     if (status === 412 && /caught up/.test(reason)) return true;
     refusals += 1;
     return status === 503 && refusals < refusalsMax;

@@ -129,13 +129,13 @@ async function add(argv: readonly string[]): Promise<string> {
   const added = await addNode(asked(values), { name, url, kind });
   const next =
     kind === 'learner' ? `; once it has caught up, make it a voter with: tercet node promote ${name}` : '';
-  return `${added.name} is a ${added.kind} at ${added.url ?? url}${next}\n`;
+  return withWarning(`${added.name} is a ${added.kind} at ${added.url ?? url}${next}\n`, added.warning);
 }
 
 async function promote(argv: readonly string[]): Promise<string> {
   const { name, values } = readName(nodeFlags, argv);
   const promoted = await promoteNode(asked(values), name);
-  return `${promoted.name} is a ${promoted.kind}\n`;
+  return withWarning(`${promoted.name} is a ${promoted.kind}\n`, promoted.warning);
 }
 
 async function remove(argv: readonly string[]): Promise<string> {
@@ -153,7 +153,11 @@ async function replace(argv: readonly string[]): Promise<string> {
 
 function removedText(name: string, { warning }: Removal): string {
   const advice = `${name} is no longer a member; stop it, and remove it from --peers of the other nodes\n`;
-  return warning === undefined ? advice : `${advice}${warning}\n`;
+  return withWarning(advice, warning);
+}
+
+function withWarning(text: string, warning: string | undefined): string {
+  return warning === undefined ? text : `${text}${warning}\n`;
 }
 
 function readNewcomer(text = '', example: string): Readonly<Record<'name' | 'url', string>> {

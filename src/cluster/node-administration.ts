@@ -3,7 +3,7 @@
  * do.
  *
  *   add      meet the node at its URL (streams both ways) ─► hello ─► a change of members in the log
- *   promote  a learner that has caught up becomes a voter
+ *   promote  a learner that has caught up becomes a voter; a silent member that it replaces loses its vote first
  *   remove   the others forget the node, unless `--peers` names it
  *
  * HTTP brings each request to the leader. So the leader itself has reached a new node before it adds it.
@@ -14,6 +14,7 @@ import { failure, type TercetError } from '../errors.ts';
 import type { AdmissionOutcome } from '../log/group/administration.ts';
 import type { Group, MemberStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import { majorityOf } from '../replication/quorum.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { AdmittedNode, ClusterNodes, NewNode } from '../services/services.ts';
@@ -54,10 +55,10 @@ export class NodeAdministration implements ClusterNodes {
       if (outcome !== 'committed' && outcome !== 'unknown') addresses.withdraw(name);
     }
     if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
-    return this.#shown(name);
+    return kind === 'witness' ? this.#shownElector(name, await this.#silentElectors()) : this.#shown(name);
   }
 
-  async promote(name: string): Promise<AdmittedNode> {
+  async promote(name: string, replaced?: string): Promise<AdmittedNode> {
     const member = this.#memberNamed(name);
     if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
     if (member.kind === 'witness') {
@@ -66,17 +67,27 @@ export class NodeAdministration implements ClusterNodes {
         `${name} is a witness, which has no documents: remove it, and add it as a learner.`,
       );
     }
-    const outcome = await this.#context.group().promoteLearner(member.id);
+    const group = this.#context.group();
+    const silent = await this.#silentElectors();
+    const outcome = await group.promoteLearner(
+      member.id,
+      silent.find((each) => each === replaced),
+    );
     if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
-    return this.#shown(name);
+    return this.#shownElector(name, silent);
   }
 
   async remove(name: string): Promise<void> {
     const { id, leftBehind = [], members, role } = this.#context.group().status();
-    const member = named(name, [...members, ...leftBehind]);
-    if (member.id === id && role === 'leader') await this.#handOver(name);
-    const outcome = await this.#context.group().removeMember(member.id);
-    if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
+    const known = [...members, ...leftBehind];
+    // A node that was being taken in with a new disk has several.
+    const disks = known.filter((each) => each.name === name || each.id === name);
+    if (disks.length === 0) throw noSuchMember(name, known);
+    if (role === 'leader' && disks.some((disk) => disk.id === id)) await this.#handOver(name);
+    for (const disk of disks) {
+      const outcome = await this.#context.group().removeMember(disk.id);
+      if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
+    }
   }
 
   /** Makes another node the leader, which then removes this one. So the cluster is never without a leader. @throws TercetError */
@@ -156,7 +167,28 @@ export class NodeAdministration implements ClusterNodes {
   }
 
   #memberNamed(name: string): MemberStatus {
-    return named(name, this.#members());
+    const members = this.#members();
+    const member = members.find((each) => each.name === name || each.id === name);
+    if (member === undefined) throw noSuchMember(name, members);
+    return member;
+  }
+
+  /** Asks the members, because one that stopped a moment ago still seems to be in touch. */
+  async #silentElectors(): Promise<readonly string[]> {
+    const members = await this.#context.group().survey();
+    return members
+      .filter(({ kind, last }) => kind !== 'learner' && last === undefined)
+      .map(({ name }) => name);
+  }
+
+  /** Warns when silent members make the cluster need every other one. */
+  #shownElector(name: string, silent: readonly string[]): AdmittedNode {
+    const electors = this.#members().filter(({ kind }) => kind !== 'learner');
+    const away = electors.map((member) => member.name).filter((each) => silent.includes(each));
+    const needed = majorityOf(electors.length);
+    if (away.length === 0 || electors.length - away.length > needed) return this.#shown(name);
+    const warning = `${needed} of ${electors.length} voters are needed now, and no answer comes from ${away.join(', ')}: one more failure stops the cluster. Remove nodes that are gone for good.`;
+    return { ...this.#shown(name), warning };
   }
 
   #shown(name: string): AdmittedNode {
@@ -165,15 +197,7 @@ export class NodeAdministration implements ClusterNodes {
   }
 }
 
-type Named = Pick<MemberStatus, 'id' | 'name'>;
-
-function named<Member extends Named>(name: string, members: readonly Member[]): Member {
-  const member = members.find((each) => each.name === name || each.id === name);
-  if (member === undefined) throw noSuchMember(name, members);
-  return member;
-}
-
-function noSuchMember(name: string, members: readonly Named[]): TercetError {
+function noSuchMember(name: string, members: readonly Pick<MemberStatus, 'name'>[]): TercetError {
   const names = members.map((member) => member.name).toSorted();
   return failure('not_found', `${JSON.stringify(name)} is no member; there are ${names.join(', ')}.`);
 }

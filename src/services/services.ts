@@ -245,6 +245,8 @@ export interface AdmittedNode {
   readonly id: string;
   readonly kind: ClusterMember['kind'];
   readonly url: string | undefined;
+  /** Set when the cluster survives no further failure, with what to do. */
+  readonly warning?: string;
 }
 
 /**
@@ -254,8 +256,8 @@ export interface AdmittedNode {
 export interface ClusterNodes {
   /** Resolves once the node is a member. It may still be catching up. */
   add(node: NewNode): Promise<AdmittedNode>;
-  /** Makes a learner that has caught up a voter. */
-  promote(name: string): Promise<AdmittedNode>;
+  /** Makes a learner that has caught up a voter. If the member that it replaces does not answer, that one becomes a learner first. */
+  promote(name: string, replaced?: string): Promise<AdmittedNode>;
   remove(name: string): Promise<void>;
 }
 

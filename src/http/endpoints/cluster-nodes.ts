@@ -64,8 +64,10 @@ export async function changeNodes(exchange: Exchange, cluster: ClusterServices):
   if (rest.length > 0 || (name !== undefined && action !== 'promote')) throw failure('not_found', 'missing');
   if (name !== undefined) {
     await onLeader(exchange, cluster, async () => {
-      const promoted = await cluster.nodes.promote(name);
-      exchange.services.owners?.welcome(name);
+      const replaced = exchange.query.get('replaces');
+      const promoted = await cluster.nodes.promote(name, replaced);
+      const hasGrown = cluster.status().members.find((each) => each.name === replaced)?.kind !== 'learner';
+      if (hasGrown) exchange.services.owners?.welcome(name);
       sendJson(exchange, 200, shownAdmission(promoted));
     });
     return;
@@ -148,6 +150,6 @@ function malformed(what: string) {
   return failure('bad_request', `The body says ${what}: {"name": "n4", "url": "http://10.0.0.4:5984"}.`);
 }
 
-function shownAdmission({ name, id, kind, url }: AdmittedNode): object {
-  return { ok: true, name, id, kind, url: url ?? null };
+function shownAdmission({ name, id, kind, url, warning }: AdmittedNode): object {
+  return { ok: true, name, id, kind, url: url ?? null, warning };
 }

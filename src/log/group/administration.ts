@@ -74,8 +74,14 @@ export class GroupAdministration {
     // removed.
     if (record !== undefined) await removal.ask(record.founders);
     if (this.#home.standing().removal !== undefined) return 'no_voter';
-    const ids = [id, ...voters.flatMap((name) => this.#memberNamed(name) ?? [])];
     const { leftBehind = [], lineage = 0, members: known, term } = this.#home.status();
+    // Of two disks of one node, the later one is the one that is there.
+    const ids = [
+      id,
+      ...voters.flatMap(
+        (name) => (known.findLast((each) => each.name === name)?.id as NodeId | undefined) ?? [],
+      ),
+    ];
     // Nodes that return look for this one at the address in the membership. It may have moved since it was last a member of
     // theirs.
     const ownUrl = options.urlOf?.(options.self);
@@ -134,11 +140,15 @@ export class GroupAdministration {
     );
   }
 
-  async promoteLearner(name: string): Promise<MembershipOutcome> {
+  async promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome> {
     const node = this.#memberNamed(name);
-    return node === undefined
-      ? 'no_such_member'
-      : this.#caller.changeMembers({ kind: 'promote_learner', node });
+    if (node === undefined) return 'no_such_member';
+    const old = replaced === undefined ? undefined : this.#memberNamed(replaced);
+    if (old !== undefined) {
+      const outcome = await this.#home.desk.change({ kind: 'demote', node: old, successor: node });
+      if (outcome !== 'committed' && outcome !== 'already_so') return outcome;
+    }
+    return this.#caller.changeMembers({ kind: 'promote_learner', node });
   }
 
   async remove(name: string): Promise<MembershipOutcome> {

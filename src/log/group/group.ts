@@ -111,7 +111,7 @@ export interface GroupStatus {
   readonly epochs: readonly Epoch[];
   /** Empty if this node was not taken into a group yet. */
   readonly members: readonly MemberStatus[];
-  /** Members that a forced membership left behind, and that are expected back; undefined: there are none. */
+  /** Former members whose nodes are expected back, after a forced membership or a lost disk; undefined: there are none. */
   readonly leftBehind?: readonly Pick<MemberStatus, 'id' | 'name' | 'url'>[] | undefined;
   /** This node leads, and has applied everything that earlier leaders committed. */
   readonly leaderReady: boolean;
@@ -181,7 +181,8 @@ export interface Group {
   survey(): Promise<readonly SurveyedMember[]>;
   /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
   addMember(newcomer: Newcomer): Promise<AdmissionOutcome>;
-  promoteLearner(name: string): Promise<MembershipOutcome>;
+  /** @param replaced another member, which becomes a learner first. Only the leader can do that. */
+  promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome>;
   /**
    * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
    * misses it.
@@ -361,8 +362,8 @@ class NodeGroup implements Group {
     return this.#administration.add(newcomer);
   }
 
-  promoteLearner(name: string): Promise<MembershipOutcome> {
-    return this.#administration.promoteLearner(name);
+  promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome> {
+    return this.#administration.promoteLearner(name, replaced);
   }
 
   removeMember(name: string): Promise<MembershipOutcome> {
