@@ -30,8 +30,8 @@ function groupOf(members: readonly SurveyedMember[], own: Partial<GroupStatus> =
       asked.push('promote');
       return 'elected';
     },
-    forcePromotion: async () => {
-      asked.push('force');
+    forcePromotion: async (voters) => {
+      asked.push('force', ...voters);
       return 'elected';
     },
   };
@@ -72,6 +72,20 @@ it('is forced where a majority is gone, and says whom that fences and what they 
   expect(asked).toEqual([]);
   expect(await promoteHere(group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
   expect(asked).toEqual(['force']);
+});
+
+it('a forced leader keeps the voters that answer and have nothing that it lacks', async () => {
+  const { group, asked } = groupOf([
+    member('n1', true, at(99, 4)),
+    member('n2', true, at(100, 4)),
+    member('n3', true, at(101, 4)),
+    ...['n4', 'n5', 'n6'].map((name) => member(name, false)),
+  ]);
+  expect(await promoteHere(group, force, 'elected')).toMatchObject({
+    goes_on_with: ['n1'],
+    fenced: ['n3', 'n4', 'n5', 'n6'],
+  });
+  expect(asked).toEqual(['force', 'n1']);
 });
 
 it('says who of those that answer has more than this node', async () => {

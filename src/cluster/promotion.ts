@@ -2,8 +2,8 @@
  * Promotes this node to leader when an operator asks for it. A plan says what that does and what it may lose.
  *
  *     promote            an election, or the present leader hands over: nothing committed is lost
- *     promote, forced    this node goes on alone; only for a majority that is gone, because writes that only the others
- *                        hold are given up until these nodes come back, and they are fenced
+ *     promote, forced    this node goes on with the voters that answer; only for a majority that is gone, because writes that
+ *                        only the others hold are given up until these nodes come back, and they are fenced
  *
  * Every member is asked before a promotion is forced. If the members that answer can elect a leader, an ordinary promotion is
  * enough and loses less. A majority alone may not be able to: a witness votes only for a node that has every write the witness
@@ -59,7 +59,10 @@ export async function promoteHere(
     throw failure('removed_from_cluster', reason);
   }
   const members = force ? await group.survey() : [];
-  const plan = force ? forcedPlan(status, members, whyApart) : ordinaryPlan(status, leaderChoice);
+  const staying = stayingVoters(status, members);
+  const plan = force
+    ? forcedPlan(status, { members, staying }, whyApart)
+    : ordinaryPlan(status, leaderChoice);
   const leaders = force ? await askLeaders(others(status)) : new Map<string, string | null>();
   // A forced leader drops entries that only another member has. So the member whose log is furthest has to be promoted.
   const isFurthest = [undefined, self].includes(successorAmong(members, self)?.name);
@@ -72,7 +75,9 @@ export async function promoteHere(
     return { ok: obstacle === undefined, dry_run: true, ...refused, ...plan };
   }
   if (obstacle !== undefined) throw obstacle;
-  const outcome = await (force ? forced(group, isNeedless !== undefined, askLeaders) : group.promote());
+  const outcome = await (force
+    ? forced(group, { mayBeElected: isNeedless !== undefined, staying }, askLeaders)
+    : group.promote());
   if (outcome === 'no_voter') throw failure('precondition_failed', noVoterNow(self));
   const ok = outcome === 'elected' || outcome === 'already_leader';
   return { ok, outcome, ...plan, leader: group.status().leader };
@@ -81,7 +86,7 @@ export async function promoteHere(
 /** If the members that answer should be able to elect a leader, this tries an election first: it would lose nothing. */
 async function forced(
   group: Group,
-  mayBeElected: boolean,
+  { mayBeElected, staying }: { readonly mayBeElected: boolean; readonly staying: readonly string[] },
   askLeaders: AskLeaders,
 ): Promise<PromotionOutcome> {
   if (mayBeElected) {
@@ -89,7 +94,20 @@ async function forced(
     const status = group.status();
     if (outcome === 'elected' || isLed(status, await askLeaders(others(status)))) return outcome;
   }
-  return group.forcePromotion([]);
+  return group.forcePromotion(staying);
+}
+
+/**
+ * The other voters that keep their votes under a forced leader, so that writes do not depend on its disk alone. A voter with
+ * entries that this node lacks has to give them up first, and is taken in again.
+ */
+function stayingVoters(status: GroupStatus, members: readonly SurveyedMember[]): readonly string[] {
+  // Voters that should be able to elect a leader, and are not, would hold up the forced one as well.
+  if (successorAmong(members, status.self) !== undefined) return [];
+  return members
+    .filter((member) => member.name !== status.self && isVoterThere(member))
+    .filter(({ last }) => last !== undefined && !isLater(last, status))
+    .map(({ name }) => name);
 }
 
 function isLed({ leader }: GroupStatus, leaders: ReadonlyMap<string, string | null>): boolean {
@@ -123,7 +141,11 @@ function ordinaryPlan({ leader, self, ...status }: GroupStatus, leaderChoice: Le
   };
 }
 
-function forcedPlan(status: GroupStatus, members: readonly SurveyedMember[], whyApart: WhyApart): object {
+function forcedPlan(
+  status: GroupStatus,
+  { members, staying }: { readonly members: readonly SurveyedMember[]; readonly staying: readonly string[] },
+  whyApart: WhyApart,
+): object {
   const others = members.filter(({ name }) => name !== status.self);
   const unreachable = others.filter(({ answers }) => !answers).map(({ name }) => name);
   const ahead = others.flatMap(({ kind, name, last }) => {
@@ -142,7 +164,8 @@ function forcedPlan(status: GroupStatus, members: readonly SurveyedMember[], why
     }),
     known_only_to: ahead,
     uncommitted_entries_here: uncommitted(status),
-    fenced: others.map(({ name }) => name),
+    goes_on_with: staying,
+    fenced: others.map(({ name }) => name).filter((name) => !staying.includes(name)),
   };
 }
 

@@ -192,6 +192,16 @@ export class Region implements RegionServices {
     return members.length === 0 || members.some(({ name }) => name === node);
   }
 
+  /** Whether a forced leader of the cluster went on without the node, and expects it back. The node keeps its place in its region. */
+  #isLeftBehind(node: string): boolean {
+    return this.#open.group.status().leftBehind?.some(({ name }) => name === node) === true;
+  }
+
+  /** Whether an operator has removed the node, or has gone on without it and it does not answer. */
+  #isGivenUp(node: string): boolean {
+    return !this.#isMember(node) && !(this.#isLeftBehind(node) && this.isPresent(node));
+  }
+
   get isAlone(): boolean {
     return (this.#membership?.memberCount() ?? 0) < 2;
   }
@@ -271,7 +281,7 @@ export class Region implements RegionServices {
     const haveLeft = record.through.every(
       (name) =>
         name === this.#context.self ||
-        !this.#isMember(name) ||
+        this.#isGivenUp(name) ||
         (this.isPresent(name) && others.get(name)?.group !== record.group),
     );
     if (awaitsAdmission && haveLeft) return true;
@@ -375,7 +385,8 @@ export class Region implements RegionServices {
       const isElsewhere =
         standing !== undefined &&
         (standing.region !== record.name || (standing.group ?? record.group) !== record.group);
-      return isElsewhere || !this.#isMember(name) ? [name] : [];
+      const isRemoved = !this.#isMember(name) && !this.#isLeftBehind(name);
+      return isElsewhere || isRemoved ? [name] : [];
     });
   }
 
@@ -397,7 +408,9 @@ export class Region implements RegionServices {
       const present = this.isPresent(name) ? this.others().get(name)?.id : undefined;
       return present !== undefined && present !== id;
     };
-    const left = voters.filter((voter) => !departed.includes(voter.name) && !isWiped(voter));
+    const left = voters.filter(
+      (voter) => !departed.includes(voter.name) && !this.#isGivenUp(voter.name) && !isWiped(voter),
+    );
     return !isLed && voters.length > 0 && left.length * 2 <= voters.length;
   }
 
