@@ -1,8 +1,14 @@
-// Types, lint and unused code. The tools run at once, because each of them leaves most cores idle; what a failing one says
-// comes whole.
+// Types, lint, unused code and the version. The tools run at once, because each of them leaves most cores idle; what a failing
+// one says comes whole.
 import { spawn } from 'node:child_process';
 
-const commands = ['tsc --noEmit', 'tsc -p examples', 'biome check --error-on-warnings .', 'knip'];
+const commands = [
+  'tsc --noEmit',
+  'tsc -p examples',
+  'biome check --error-on-warnings .',
+  'knip',
+  'node scripts/release.mjs',
+];
 
 function run(command) {
   return new Promise((resolve, reject) => {
