@@ -12,6 +12,34 @@ groups:
         for: 30s
         annotations:
           summary: "No node leads: writes to single-leader databases are refused"
+      - alert: TercetRegionNoLeader
+        expr: max by (region) (tercet_region_has_leader) == 0
+        for: 30s
+        annotations:
+          summary: "No node leads {{ $labels.region }}: its writes to multi-leader databases are refused"
+      - alert: TercetRegionSilent
+        expr: max by (region) (tercet_region_silent_seconds) > 60
+        annotations:
+          summary: "{{ $labels.region }} has not answered for {{ $value | humanizeDuration }}"
+      - alert: TercetPeerSilent
+        expr: max by (peer) (tercet_peer_silent_seconds) > 300
+        annotations:
+          summary: "{{ $labels.peer }} has not answered another node for {{ $value | humanizeDuration }}"
+      - alert: TercetNodeFilling
+        expr: tercet_node_filling == 1
+        for: 30m
+        annotations:
+          summary: "{{ $labels.instance }} has been lacking data for half an hour: /readyz?verbose says which"
+      - alert: TercetRegionLearnerWaits
+        expr: max by (region) (tercet_region_learners) > 0
+        for: 1h
+        annotations:
+          summary: "A node of {{ $labels.region }} has no vote: it is being filled, or a voter there is gone"
+      - alert: TercetVersionsDiffer
+        expr: count(count by (version) (tercet_info)) > 1
+        for: 1d
+        annotations:
+          summary: "The nodes have run {{ $value }} different versions for a day"
       - alert: TercetMemberLags
         expr: tercet_group_lag_seconds > 60
         for: 5m
@@ -22,7 +50,7 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} changes of {{ $labels.database }} on {{ $labels.peer }}"
-      - alert: TercetRegionSilent
+      - alert: TercetRegionLags
         expr: tercet_multi_leader_lag_seconds > 300
         for: 5m
         annotations:
@@ -51,3 +79,13 @@ groups:
         for: 1h
         annotations:
           summary: "{{ $value }} writes have waited for {{ $labels.owner }} for an hour"
+      - alert: TercetCertificateEnds
+        expr: tercet_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} has less than two weeks left"
+      # A node forgets its last backup when it restarts, so the rule looks back.
+      - alert: TercetBackupOld
+        expr: time() - (max(max_over_time(tercet_last_backup_timestamp_seconds[2d])) or vector(0)) > 2 * 86400
+        for: 1h
+        annotations:
+          summary: "No node has sent a whole backup for two days"

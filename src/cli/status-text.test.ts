@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { type SeenNode, type ShownCluster, statusText } from './status-text.ts';
+import { isWell, type SeenNode, type ShownCluster } from './status-answers.ts';
+import { statusText } from './status-text.ts';
 
 const nodes = [
   { name: 'n1', url: null, kind: 'voter', lag_entries: null, lag_ms: null },
@@ -8,6 +9,7 @@ const nodes = [
 ];
 const leader: ShownCluster = {
   node: 'n1',
+  version: '0.3.0',
   kind: 'voter',
   removed: null,
   awaits_admission: false,
@@ -42,10 +44,10 @@ test('every node has a row, the leader says how far the others are, and who is s
   const text = statusText([seen('n1', leader), seen('n2', follower), seen('n3', undefined)], plain);
   expect(text).toBe(`n1 leads in term 4, with a quorum (2 of 3 voters); committed up to 120.
 
-NODE  ROLE         TERM  APPLIED  LAG         LEADER  URL
-n1    leader       4     120      -           n1      http://n1:5984
-n2    follower     4     118      0           n1      http://n2:5984
-n3    unreachable  -     -        12 (1.5 s)  -       http://n3:5984
+NODE  ROLE         TERM  APPLIED  LAG         LEADER  URL             VERSION
+n1    leader       4     120      -           n1      http://n1:5984  0.3.0
+n2    follower     4     118      0           n1      http://n2:5984  0.3.0
+n3    unreachable  -     -        12 (1.5 s)  -       http://n3:5984  -
 
 Led by: n3 from 1 (term 2), n1 from 57 (term 4)
 Acknowledged: ledger semi-sync(majority), late: fail; log async, late: block
@@ -60,6 +62,28 @@ test('a region with several nodes is shown with its leader, by the node that kno
     plain,
   );
   expect(text).toContain('\nRegion seoul: n2 leads (n1, n2)\n');
+});
+
+test('a region is led although one of its nodes has lost touch with the leader', () => {
+  const region = { name: 'seoul', term: 2, leader: 'n2', nodes: [] };
+  const lost = { ...region, leader: null };
+  const both = [seen('n1', { ...leader, region: lost }), seen('n2', { ...follower, region })];
+  expect([isWell(both), isWell(both.toReversed()), isWell(both.slice(0, 1))]).toEqual([true, true, false]);
+});
+
+test('a node that is being filled is named, and does not pass for a voter of its region', () => {
+  const disks = [{ name: 'n1' }, { name: 'n2', kind: 'voter' }, { name: 'n2', kind: 'learner' }];
+  const region = { name: 'seoul', term: 1, leader: 'n1', nodes: disks };
+  const filled = { ...follower, filling: 'this node lacks the documents of seoul' };
+  const text = statusText([seen('n1', { ...leader, region }), seen('n2', filled)], plain);
+  expect(text).toContain('Region seoul: n1 leads (n1, n2 as learner)\n');
+  expect(text).toContain('n2 is being filled: this node lacks the documents of seoul\n');
+  expect(text).toMatch(/^n2 .* seoul$/m);
+});
+
+test('databases that the answer leaves out are counted', () => {
+  const many = { ...leader, acknowledgement_total: 10_000 };
+  expect(statusText([seen('n1', many)], plain)).toContain('late: block; and 9998 more\n');
 });
 
 test('links that are behind, or that bring nothing, are told with the time since when', () => {
@@ -122,7 +146,7 @@ test('a leader without a quorum, and nobody who leads, are told', () => {
   const nobody = { ...follower, role: 'candidate', leader: null };
   const text = statusText([{ name: 'n2', url: null, cluster: nobody }], plain);
   expect(text).toMatch(/^Nobody leads: /);
-  expect(text).toMatch(/n2 {4}candidate {2}4 {5}118 {6}- {4}- {7}-\n$/);
+  expect(text).toMatch(/n2 {4}candidate {2}4 {5}118 {6}- {4}- {7}- {4}0\.3\.0\n$/);
 });
 
 test('nodes that choose their leader in different ways are named', () => {

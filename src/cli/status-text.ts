@@ -1,82 +1,12 @@
 /** The text of `tercet status`. Pure: the nodes' answers in, text out. */
 
-/** The answer of `GET /_cluster`. */
-export interface ShownCluster {
-  readonly node: string;
-  /** Null when the node is no member of the group. */
-  readonly kind: string | null;
-  /** Set when the node has been removed: the node that said so, and what to do. */
-  readonly removed: { readonly by: string; readonly advice: string } | null;
-  /** Whether the node waits to be taken into a group. */
-  readonly awaits_admission: boolean;
-  /** Set when peers are in another group: these peers, and what to do. */
-  readonly split: {
-    readonly nodes: readonly { readonly name: string; readonly url: string | null }[];
-    readonly advice: string;
-  } | null;
-  /** What is wrong with the node's disk. Undefined in answers of earlier versions. */
-  readonly disk?: string | null;
-  readonly role: string;
-  readonly term: number;
-  readonly leader: string | null;
-  readonly leader_choice: string;
-  readonly has_quorum: boolean | null;
-  readonly quorum: {
-    readonly voters: number;
-    readonly needed: number;
-    readonly in_touch: number | null;
-  } | null;
-  /** The epochs, oldest first. */
-  readonly epochs: readonly {
-    readonly term: number;
-    readonly leader: string;
-    readonly first_index: number;
-  }[];
-  /** How writes are acknowledged, by database. */
-  readonly acknowledgement: Readonly<
-    Record<
-      string,
-      { readonly ack: string; readonly followers?: number | string; readonly on_timeout: string }
-    >
-  >;
-  readonly commit: number;
-  readonly applied: number;
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly url: string | null;
-    readonly kind: string;
-    readonly lag_entries: number | null;
-    readonly lag_ms: number | null;
-  }[];
-  /** The group that leads the databases of the node's region. Null for a region of one node; undefined in earlier versions. */
-  readonly region?: {
-    readonly name: string | null;
-    readonly term: number;
-    readonly leader: string | null;
-    readonly nodes: readonly { readonly name: string }[];
-  } | null;
-  /** `detour`: why the node copies from all regions nevertheless. Undefined in earlier versions. */
-  readonly topology?: { readonly name: string; readonly detour: string | null } | null;
-  /** From where the node copies multi-leader databases. Undefined in earlier versions. */
-  readonly links?: readonly ShownLink[];
-}
-
-interface ShownLink {
-  readonly from: string;
-  readonly changes_pending: number | null;
-  /** Undefined in earlier versions, as `error` is. */
-  readonly lag_ms?: number;
-  readonly error?: string | null;
-}
-
-export interface SeenNode {
-  readonly name: string;
-  readonly url: string | null;
-  /** Undefined when the node did not answer. */
-  readonly cluster: ShownCluster | undefined;
-  /** Whether the node is in another group than the node that was asked first. */
-  readonly isStranger?: boolean;
-}
+import {
+  regionsIn,
+  type SeenNode,
+  type ShownCluster,
+  type ShownLink,
+  type ShownSilence,
+} from './status-answers.ts';
 
 interface TextOptions {
   /** Whether the text has escape sequences for a terminal. */
@@ -84,14 +14,18 @@ interface TextOptions {
 }
 
 const epochsShownMax = 5;
-const databasesShownMax = 8;
+export const databasesShownMax = 8;
 
-const heading = ['NODE', 'ROLE', 'TERM', 'APPLIED', 'LAG', 'LEADER', 'URL'] as const;
+const columns = ['NODE', 'ROLE', 'TERM', 'APPLIED', 'LAG', 'LEADER', 'URL', 'VERSION'];
 
 export function statusText(seen: readonly SeenNode[], { isStyled }: TextOptions): string {
   const style = (code: string, text: string): string => (isStyled ? `\u001b[${code}m${text}\u001b[0m` : text);
   const leader = leaderOf(seen);
-  const rows = seen.map((node) => rowOf(node, leader));
+  const regions = seen.map((node) => regionOf(node, seen));
+  const heading = regions.some((region) => region !== undefined) ? [...columns, 'REGION'] : columns;
+  const rows = seen.map((node, at) =>
+    [...rowOf(node, leader), node.cluster?.version ?? '-', regions[at] ?? '-'].slice(0, heading.length),
+  );
   const widths = heading.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => (row[column] ?? '').length)),
   );
@@ -123,7 +57,45 @@ function warningsOf(seen: readonly SeenNode[]): readonly string[] {
     : [];
   // Every member reports the split from its own side, so one report is enough.
   const split = seen.find(({ cluster, isStranger }) => cluster?.split && !isStranger)?.cluster?.split?.advice;
-  return [...disks, odds, split, ...removed, ...detours].filter((text) => text !== undefined);
+  const paragraphs = [missingVotesOf(seen), silencesOf(seen), fillingOf(seen)].map((lines) =>
+    lines.join('\n'),
+  );
+  return [...paragraphs, ...disks, odds, split, ...removed, ...detours].flatMap((text) => text || []);
+}
+
+/** A node that does not answer is found among the members of a region. */
+function regionOf({ cluster, name }: SeenNode, seen: readonly SeenNode[]): string | undefined {
+  const region = regionsIn(seen).find(({ nodes }) => nodes.some((node) => node.name === name));
+  return cluster?.region_name ?? region?.name ?? undefined;
+}
+
+function missingVotesOf(seen: readonly SeenNode[]): readonly string[] {
+  const ofCluster = leaderOf(seen) ? [] : seen.flatMap(({ cluster }) => cluster?.missing_votes ?? []);
+  return [...ofCluster.slice(0, 1), ...regionsIn(seen).flatMap((region) => region.missing_votes ?? [])];
+}
+
+/** This command may reach nodes that do not reach each other, so each line names the nodes that wait for an answer. */
+function silencesOf(seen: readonly SeenNode[]): readonly string[] {
+  const lines = (kind: string, silent: (cluster: ShownCluster) => readonly ShownSilence[] | undefined) => {
+    const told = seen.flatMap(({ cluster, name: by }) =>
+      ((cluster && silent(cluster)) ?? []).map((silence) => ({ ...silence, by })),
+    );
+    return [...new Set(told.map(({ name }) => name))].toSorted().map((name) => {
+      const own = told.filter((silence) => silence.name === name);
+      const seconds = Math.round(Math.max(...own.map((silence) => silence.silent_ms)) / 1_000);
+      return `${kind} ${name} has not answered for ${seconds} s (asked by ${own.map(({ by }) => by).join(', ')}).`;
+    });
+  };
+  return [
+    ...lines('Region', (cluster) => cluster.silent_regions),
+    ...lines('Node', (cluster) => cluster.silent_nodes),
+  ];
+}
+
+function fillingOf(seen: readonly SeenNode[]): readonly string[] {
+  return seen.flatMap(({ cluster, name }) =>
+    cluster?.filling ? [`${name} is being filled: ${cluster.filling}`] : [],
+  );
 }
 
 /** A warning when nodes were started with different rules: they would not agree on which node may lead. */
@@ -136,8 +108,9 @@ function oddsOf(seen: readonly SeenNode[]): string | undefined {
   return `Warning: leaders are chosen in different ways (${said}): start all nodes with the same --leader-choice.`;
 }
 
-/** The last epochs, and how writes are acknowledged. */
-function factsOf({ acknowledgement, epochs }: ShownCluster): string {
+/** The last epochs, how writes are acknowledged, and which nodes are expected back. */
+function factsOf(cluster: ShownCluster): string {
+  const { acknowledgement, epochs, left_behind: behind = [] } = cluster;
   const led = epochs.slice(-epochsShownMax).map(({ first_index: from, leader, term }) => {
     return `${leader.replace(/#.*/, '')} from ${from} (term ${term})`;
   });
@@ -145,29 +118,24 @@ function factsOf({ acknowledgement, epochs }: ShownCluster): string {
     return `${name} ${ack}${followers === undefined ? '' : `(${followers})`}, late: ${late}`;
   });
   const shown = acks.slice(0, databasesShownMax);
-  const more = acks.length > shown.length ? [`and ${acks.length - shown.length} more`] : [];
+  const rest = (cluster.acknowledgement_total ?? acks.length) - shown.length;
+  const more = rest > 0 ? [`and ${rest} more`] : [];
   const facts = [
     ...(led.length === 0 ? [] : [`Led by: ${led.join(', ')}`]),
     ...(acks.length === 0 ? [] : [`Acknowledged: ${[...shown, ...more].join('; ')}`]),
+    ...(behind.length === 0 ? [] : [`Left behind until they return or are removed: ${behind.join(', ')}`]),
   ];
   return facts.length === 0 ? '' : `\n${facts.join('\n')}\n`;
 }
 
-/**
- * One line for each region with several nodes, as the node of it says that has heard of the latest leader. One for each link that
- * is behind.
- */
+/** One line for each region with several nodes, and one for each link that is behind. */
 function regionsOf(seen: readonly SeenNode[]): string {
-  const regions = new Map<string, NonNullable<ShownCluster['region']>>();
-  for (const { cluster } of seen) {
-    const { region } = cluster ?? {};
-    if (!region) continue;
-    const name = region.name ?? '';
-    const known = regions.get(name);
-    if (known === undefined || known.term < region.term) regions.set(name, region);
-  }
-  const lines = [...regions].toSorted().map(([name, { leader, nodes }]) => {
-    const members = nodes.map((node) => node.name).join(', ');
+  const lines = regionsIn(seen).map(({ leader, name, nodes }) => {
+    // The newer disk of a node comes later, and stands for it.
+    const kinds = new Map(nodes.map((node) => [node.name, node.kind]));
+    const members = [...kinds]
+      .map(([node, kind]) => (kind === 'learner' ? `${node} as learner` : node))
+      .join(', ');
     return `Region ${name}: ${leader === null ? 'nobody leads' : `${leader} leads`} (${members})\n`;
   });
   const behind = seen.flatMap(({ cluster, name }) =>
@@ -210,7 +178,7 @@ function howToAdd({ name, url }: SeenNode): string {
 }
 
 function rowOf({ name, url, cluster, isStranger }: SeenNode, leader: ShownCluster | undefined): string[] {
-  const known = leader?.nodes.find((member) => member.name === name);
+  const known = leader?.nodes.findLast((member) => member.name === name);
   const lag = lagText(known);
   if (cluster === undefined) return [name, 'unreachable', '-', '-', lag, '-', url ?? '-'];
   const { kind, removed, role, term, applied, leader: believed } = cluster;

@@ -2,15 +2,16 @@
 
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
-import { type SeenNode, type ShownCluster, statusText } from './status-text.ts';
+import { isWell, type SeenNode, type ShownCluster } from './status-answers.ts';
+import { databasesShownMax, statusText } from './status-text.ts';
 
 const statusFlags = {
   ...nodeFlags,
   json: { help: 'Print the answers of the nodes as JSON, for programs.' },
 } as const satisfies FlagTable;
 
-const story = `Shows the state of all nodes in the group that carries the single-leader databases. Exits with 0 when there is a leader with a
-quorum; with 1 when there is none, or when --peers names nodes that are in different groups.`;
+const story = `Shows the state of all nodes and regions. Exits with 1 when the cluster or a region has no leader, when a region does not
+answer another one, or when --peers names nodes that are in different groups; otherwise with 0.`;
 
 const closing = `  tercet status
   tercet status --url http://10.0.0.2:5984 --user anna:secret`;
@@ -28,10 +29,9 @@ export async function status(argv: readonly string[]): Promise<number> {
   }
   const node = runningNode(read.values, process.env);
   try {
-    const seen = await seenFrom(node);
-    const text = read.values.has('json')
-      ? `${JSON.stringify(seen, null, 2)}\n`
-      : statusText(seen, { isStyled: isStyled() });
+    const isJson = read.values.has('json');
+    const seen = await seenFrom(node, isJson ? '/_cluster' : `/_cluster?limit=${databasesShownMax}`);
+    const text = isJson ? `${JSON.stringify(seen, null, 2)}\n` : statusText(seen, { isStyled: isStyled() });
     process.stdout.write(text);
     return isWell(seen) ? 0 : 1;
   } catch (error) {
@@ -41,26 +41,22 @@ export async function status(argv: readonly string[]): Promise<number> {
   }
 }
 
-function isWell(seen: readonly SeenNode[]): boolean {
-  const isLed = seen.some(({ cluster }) => cluster?.role === 'leader' && cluster.has_quorum === true);
-  return isLed && !seen.some(({ cluster }) => cluster?.split);
-}
-
 function isStyled(): boolean {
   return process.stdout.isTTY === true && (process.env.NO_COLOR ?? '') === '';
 }
 
 /** The answers of all nodes that the first one knows. */
-async function seenFrom(node: RunningNode): Promise<readonly SeenNode[]> {
-  const first = await node.json<ShownCluster>('GET', '/_cluster', { timeoutMs: answerMsMax });
-  const members = first.nodes
-    .filter(({ name }) => name !== first.node)
-    .map(({ name, url }) => ({ name, url }));
+async function seenFrom(node: RunningNode, path: string): Promise<readonly SeenNode[]> {
+  const first = await ask(node, path, answerMsMax);
+  // A node that lost its disk is two members for a while.
+  const urls = new Map(first.nodes.map(({ name, url }) => [name, url]));
+  urls.delete(first.node);
+  const members = [...urls].map(([name, url]) => ({ name, url }));
   // Nodes of earlier versions do not report a split.
   const strangers = (first.split?.nodes ?? []).map((stranger) => ({ ...stranger, isStranger: true }));
   const rest = await Promise.all(
     [...members, ...strangers].map(async (each): Promise<SeenNode> => {
-      return { ...each, cluster: each.url === null ? undefined : await ask(node.at(each.url)) };
+      return { ...each, cluster: each.url === null ? undefined : await askOther(node.at(each.url), path) };
     }),
   );
   return [{ name: first.node, url: node.url, cluster: first }, ...rest].toSorted((left, right) =>
@@ -68,9 +64,19 @@ async function seenFrom(node: RunningNode): Promise<readonly SeenNode[]> {
   );
 }
 
+async function ask(node: RunningNode, path: string, timeoutMs: number): Promise<ShownCluster> {
+  const cluster = await node.json<ShownCluster>('GET', path, { timeoutMs });
+  if (cluster.version !== undefined) return cluster;
+  // Nodes of earlier releases tell their version only in their welcome.
+  const { vendor } = await node.json<{ readonly vendor: { readonly version: string } }>('GET', '/', {
+    timeoutMs,
+  });
+  return { ...cluster, version: vendor.version };
+}
+
 /** Undefined when the node cannot be reached or refuses. The table shows that. */
-function ask(node: RunningNode): Promise<ShownCluster | undefined> {
-  return node.json<ShownCluster>('GET', '/_cluster', { timeoutMs: otherAnswerMsMax }).catch((error) => {
+function askOther(node: RunningNode, path: string): Promise<ShownCluster | undefined> {
+  return ask(node, path, otherAnswerMsMax).catch((error) => {
     if (error instanceof RunningNodeError) return undefined;
     throw error;
   });

@@ -29,6 +29,7 @@ export function shownStatus(status: GroupStatus): ClusterStatus {
     commit,
     applied,
     members,
+    leftBehind: namesLeftBehind(status),
     split,
     kind: removal ? undefined : members.find((member) => member.id === id)?.kind,
     removal: removal && { ...removal, advice: removedText(id, removal) },
@@ -40,6 +41,12 @@ export function shownStatus(status: GroupStatus): ClusterStatus {
       firstIndex,
     })),
   };
+}
+
+function namesLeftBehind({ leftBehind = [], members }: GroupStatus): readonly string[] {
+  const names = new Set(leftBehind.map(({ name }) => name));
+  for (const { name } of members) names.delete(name);
+  return [...names];
 }
 
 /** Only a leader hears the other members. A follower can only tell whether there is a leader. */

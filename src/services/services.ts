@@ -232,6 +232,8 @@ export interface ClusterStatus {
     readonly firstIndex: number;
   }[];
   readonly members: readonly ClusterMember[];
+  /** The names of nodes that are no members, and that the group takes in again when they return. */
+  readonly leftBehind?: readonly string[];
 }
 
 export interface NewNode {
@@ -335,6 +337,8 @@ export interface RegionServices {
   readonly isAlone: boolean;
   /** The region of a node, as that node says; undefined: it has said none. */
   regionOf(node: string): string | undefined;
+  /** For how long another node has not answered this one; 0 while it answers. */
+  silentMs(node: string): number;
   /** The group that leads the region's databases; undefined for a node that is a region of its own. */
   status(): ClusterStatus | undefined;
   /** See `--topology`. `detour`: why this node copies from all other regions nevertheless; undefined: it does not. */

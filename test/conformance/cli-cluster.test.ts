@@ -47,9 +47,9 @@ it('status asks any node for all of them', async () => {
   expect(out.split('\n').map((line) => line.split(/ {2,}/))).toEqual([
     ['n1 leads in term 4, with a quorum; committed up to 100.'],
     [''],
-    ['NODE', 'ROLE', 'TERM', 'APPLIED', 'LAG', 'LEADER', 'URL'],
-    ['n1', 'leader', '4', '100', '-', 'n1', leader.app.url],
-    ['n2', 'follower', '4', '100', '-', 'n1', follower.app.url].with(4, '3 (0.3 s)'),
+    ['NODE', 'ROLE', 'TERM', 'APPLIED', 'LAG', 'LEADER', 'URL', 'VERSION'],
+    ['n1', 'leader', '4', '100', '-', 'n1', leader.app.url, '0.1.0'],
+    ['n2', 'follower', '4', '100', '-', 'n1', follower.app.url, '0.1.0'].with(4, '3 (0.3 s)'),
     [''],
   ]);
   expect(code).toBe(0);

@@ -20,6 +20,15 @@ const linesOf = (text: string) =>
     .split('\n')
     .map((line) => JSON.parse(line));
 
+test('the metrics tell the moment of the last backup of all databases', async () => {
+  const name = 'tercet_last_backup_timestamp_seconds';
+  await app.request('GET', '/_backup?database=notes');
+  expect((await app.request('GET', '/metrics')).text).not.toContain(name);
+  const [head] = linesOf((await app.request('GET', '/_backup')).text);
+  const seconds = Math.floor(Date.parse(head.made_at) / 1_000);
+  expect((await app.request('GET', '/metrics')).text).toContain(`\n${name} ${seconds}\n`);
+});
+
 test('a local document is left out only when it is a checkpoint of a replicator', async () => {
   const history = [{ session_id: 's', last_seq: 7 }];
   const documents = {

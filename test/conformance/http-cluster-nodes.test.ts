@@ -225,6 +225,8 @@ describe('/_cluster', () => {
     const unknown = { url: null, lag_entries: null, lag_ms: null, last_heard_ms: null };
     expect(json).toEqual({
       ...{ node: 'n1', kind: 'voter', role: 'leader', term: 4, leader: 'n1', commit: 100, applied: 100 },
+      ...{ version: '0.1.0', region_name: null, filling: null, acknowledgement_total: 2 },
+      ...{ missing_votes: null, left_behind: [], silent_nodes: [], silent_regions: [] },
       ...{ membership: null, removed: null, awaits_admission: false, split: null, disk: null },
       ...{ has_quorum: true, quorum: { voters: 3, needed: 2, in_touch: 3 }, staleness_ms: 1 },
       ...{ leader_choice: 'elected', follower_writes: 'forward', read_lease: false },

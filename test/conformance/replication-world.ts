@@ -50,6 +50,7 @@ export interface World {
       readonly listen?: string;
       readonly peers?: Readonly<Record<string, string>>;
       readonly region?: string;
+      readonly join?: string;
     },
   ): Promise<TercetNode>;
   directory(): Promise<string>;

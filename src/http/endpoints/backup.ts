@@ -64,6 +64,11 @@ export async function backUp(exchange: Exchange): Promise<void> {
       await lines.flushIfFull();
     }
     lines.end();
+    if (!exchange.query.has('database')) {
+      exchange.response.once('finish', () => {
+        exchange.shared.counters.backupAtMs = Date.parse(madeAt);
+      });
+    }
     answer.end();
   } finally {
     await Promise.all(snapshots.map(({ snapshot }) => snapshot.close()));

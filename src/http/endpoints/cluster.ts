@@ -7,8 +7,9 @@ import { hasBody, holdBody } from '../exchange/body.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
+import { missingVotes, shownSilences, silenceOfPeers, silenceOfRegions } from '../exchange/silence.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
-import { flag } from '../input/query.ts';
+import { count, flag } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
 import { changeNodes, removeNode, rounded, showNodes, shownMember, urlOf } from './cluster-nodes.ts';
 
@@ -24,11 +25,16 @@ export function showCluster(exchange: Exchange): void {
     return;
   }
   if (exchange.segments.length > 1) throw failure('not_found', 'missing');
-  const { name, storeHealth } = exchange.services.node;
+  const { query, services } = exchange;
+  const { name, region, storeHealth, version } = services.node;
+  const policies = [...cluster.policies()];
   const status = cluster.status();
   const { role, term, leader, kind, hasQuorum, quorum, commit, applied, epochs, members, removal } = status;
   sendJson(exchange, 200, {
     node: name,
+    version,
+    region_name: region ?? null,
+    filling: services.wholeness?.lack()?.reason ?? null,
     kind: kind ?? null,
     removed: removal ?? null,
     awaits_admission: status.awaitsAdmission ?? false,
@@ -38,6 +44,7 @@ export function showCluster(exchange: Exchange): void {
     term,
     leader: leader ?? null,
     has_quorum: hasQuorum ?? null,
+    missing_votes: missingVotes(services, cluster) ?? null,
     quorum: quorum === undefined ? null : shownQuorum(quorum),
     commit,
     applied,
@@ -46,13 +53,17 @@ export function showCluster(exchange: Exchange): void {
     leader_choice: cluster.leaderChoice,
     follower_writes: cluster.followerWrites,
     read_lease: cluster.readLease,
-    acknowledgement: Object.fromEntries([...cluster.policies()].map(shownPolicy)),
+    acknowledgement: Object.fromEntries(policies.slice(0, count(query, 'limit')).map(shownPolicy)),
+    acknowledgement_total: policies.length,
     epochs: epochs.map((epoch) => ({
       term: epoch.term,
       leader: epoch.leader,
       first_index: epoch.firstIndex,
     })),
     nodes: members.map((each) => shownMember(exchange, each, leader)),
+    left_behind: status.leftBehind ?? [],
+    silent_nodes: shownSilences(silenceOfPeers(services)),
+    silent_regions: shownSilences(silenceOfRegions(services)),
     region: shownRegion(exchange),
     topology: shownTopology(exchange),
     links: shownLinks(exchange),
@@ -71,6 +82,7 @@ function shownRegion(exchange: Exchange): object | null {
     term,
     leader: leader ?? null,
     has_quorum: hasQuorum ?? null,
+    missing_votes: missingVotes(exchange.services, region.leadership) ?? null,
     commit,
     applied,
     nodes: members.map((each) => shownMember(exchange, each, leader)),
@@ -96,7 +108,7 @@ function shownLinks({ services }: Exchange): readonly object[] {
     return {
       from,
       changes_pending: isKnown ? ofPeer.reduce((sum, { pending = 0 }) => sum + pending, 0) : null,
-      lag_ms: Math.max(...ofPeer.map(({ lagMs }) => lagMs)),
+      lag_ms: ofPeer.reduce((longest, { lagMs }) => Math.max(longest, lagMs), 0),
       error: ofPeer.find(({ error }) => error !== undefined)?.error ?? null,
     };
   });

@@ -11,10 +11,12 @@ import type {
   ClusterStatus,
   LinkFigures,
   ReplicationFigures,
+  Services,
 } from '../../services/services.ts';
 import { durationBounds } from '../exchange/counters.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes } from '../exchange/respond.ts';
+import { type Silence, silenceOfPeers, silenceOfRegions } from '../exchange/silence.ts';
 
 /** Each labelled database adds time series, so their number is limited. */
 const labelledDatabasesMax = 100;
@@ -23,10 +25,13 @@ export async function metrics(exchange: Exchange): Promise<void> {
   const { cluster, collaboration, leaderless, node, replications } = exchange.services;
   const families = [
     ...ofNode(exchange),
+    ...ofDates(exchange),
     ...ofDisk(await node.diskRoom?.()),
     ...ofReplications(replications.figures?.()),
     ...ofLiveEditing(collaboration?.figures()),
     ...(cluster === undefined ? [] : ofGroup(cluster)),
+    ...ofRegion(exchange.services),
+    ...ofSilence(exchange.services),
     ...(leaderless === undefined ? [] : ofLeaderless(leaderless.figures())),
   ];
   const text = families.flatMap(lines).join('\n');
@@ -72,6 +77,10 @@ function gauge(name: string, help: string, ...samples: readonly Sample[]): Famil
   return { name, kind: 'gauge', help, samples };
 }
 
+function yes(isSo: boolean): Sample {
+  return { value: isSo ? 1 : 0 };
+}
+
 function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
   const { databases, node } = services;
   const methods = [...counters.methods].map(([method, value]) => ({ labels: { method }, value }));
@@ -83,6 +92,11 @@ function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
     gauge('uptime_seconds', 'Since the process began.', { value: Math.floor(process.uptime()) }),
     gauge('resident_memory_bytes', 'Memory of the process.', { value: memoryUsage().rss }),
     gauge('store_writable', '1 while the disk takes writes.', { value: isWritable ? 1 : 0 }),
+    gauge(
+      'node_filling',
+      '1 while this node lacks data and others fill it.',
+      yes(services.wholeness?.lack() !== undefined),
+    ),
     gauge('damaged_values', 'Values that the disk changed, and that are lost here.', { value: lost }),
     counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [
       { value: mendedBytes },
@@ -122,6 +136,23 @@ function durations({ durationCounts, durationSum }: Exchange['shared']['counters
     help: 'From a request until its answer begins.',
     samples: [...buckets, { part: '_sum', value: durationSum }, { part: '_count', value: below }],
   };
+}
+
+function ofDates({ services, shared }: Exchange): Family[] {
+  const date = (name: string, help: string, atMs: number | undefined) =>
+    atMs === undefined ? [] : [gauge(name, help, { value: Math.floor(atMs / 1_000) })];
+  return [
+    ...date(
+      'last_backup_timestamp_seconds',
+      'Moment of the last backup of all databases that this process sent.',
+      shared.counters.backupAtMs,
+    ),
+    ...date(
+      'certificate_expiry_timestamp_seconds',
+      'End of the certificate that this node shows.',
+      services.tls?.shown?.validUntilMs,
+    ),
+  ];
 }
 
 function ofDisk(room: { readonly freeBytes: number; readonly sizeBytes: number } | undefined): Family[] {
@@ -171,11 +202,11 @@ function ofReplications(figures: ReplicationFigures | undefined): Family[] {
 function ofGroup(cluster: ClusterServices): Family[] {
   const { applied, commit, epochs, hasQuorum, leader, members, quorum, role, term } = cluster.status();
   const stalenessMs = cluster.stalenessMs();
-  const yes = (isSo: boolean): Sample => ({ value: isSo ? 1 : 0 });
   const common = [
     gauge('group_term', 'Term of the replication group.', { value: term }),
     gauge('group_is_leader', '1 on the node that leads.', yes(role === 'leader')),
     gauge('group_has_leader', '1 while this node knows of a leader.', yes(leader !== undefined)),
+    gauge('group_learners', 'Members without a vote.', { value: learnerCount(members) }),
     gauge('group_epochs', 'Epochs that this node remembers.', { value: epochs.length }),
     gauge('group_commit_index', 'Highest index that cannot be lost any more.', { value: commit }),
     gauge('group_applied_index', 'Highest index that readers of this node see.', { value: applied }),
@@ -201,6 +232,51 @@ function ofGroup(cluster: ClusterServices): Family[] {
       ...perMember(members, ({ lagMs }) => lagMs && lagMs / 1_000),
     ),
   ].filter(({ samples }) => samples.length > 0);
+}
+
+function ofRegion({ node, region }: Services): Family[] {
+  if (node.region === undefined) return [];
+  const labels = { region: node.region };
+  const info = gauge('region_info', 'The region of this node.', { labels, value: 1 });
+  const status = region?.status();
+  if (status === undefined) return [info];
+  const { leader, members, quorum } = status;
+  return [
+    info,
+    gauge('region_has_leader', '1 while this node knows a leader of its region.', {
+      labels,
+      ...yes(leader !== undefined),
+    }),
+    gauge('region_voters', 'Members of the region that count for a majority.', {
+      labels,
+      value: quorum?.voters ?? 0,
+    }),
+    gauge('region_learners', 'Members of the region without a vote.', {
+      labels,
+      value: learnerCount(members),
+    }),
+  ];
+}
+
+function learnerCount(members: readonly ClusterMember[]): number {
+  return members.filter(({ kind }) => kind === 'learner').length;
+}
+
+function ofSilence(services: Services): Family[] {
+  const samples = (label: string, silences: readonly Silence[]) =>
+    silences.map(({ name, silentMs }) => ({ labels: { [label]: name }, value: silentMs / 1_000 }));
+  return [
+    gauge(
+      'peer_silent_seconds',
+      'For how long another member has not answered.',
+      ...samples('peer', silenceOfPeers(services)),
+    ),
+    gauge(
+      'region_silent_seconds',
+      'For how long no node of another region has answered.',
+      ...samples('region', silenceOfRegions(services)),
+    ),
+  ].filter((family) => family.samples.length > 0);
 }
 
 function ofLeaderless({ hints, hintsPending, phi, readRepairs, rounds }: LeaderlessFigures): Family[] {
@@ -252,7 +328,9 @@ function perMember(
   members: readonly ClusterMember[],
   measure: (member: ClusterMember) => number | undefined,
 ): Sample[] {
-  return members.flatMap((member) => {
+  // A node that lost its disk is two members for a while. Labels must not repeat, so the newer disk stands for it.
+  const newest = new Map(members.map((member) => [member.name, member]));
+  return [...newest.values()].flatMap((member) => {
     const value = measure(member);
     return value === undefined ? [] : [{ labels: { member: member.name }, value }];
   });

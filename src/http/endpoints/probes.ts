@@ -5,6 +5,7 @@ import { isLogged } from '../../strategies.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
+import { missingVotes, shownSilences, silenceOfRegions } from '../exchange/silence.ts';
 import { peersRefusal } from '../request/at-leader.ts';
 
 /** Succeeds as long as the process answers. A node that cannot work is no reason for a restart. */
@@ -23,9 +24,22 @@ export function ready(exchange: Exchange): void {
   const damage = lost === 0 ? {} : { damaged_values: lost };
   const shown =
     failed || isVerbose
-      ? { status, checks, ...damage, ...certificateOf(exchange), ...fillingOf(exchange) }
+      ? {
+          status,
+          checks,
+          ...damage,
+          ...certificateOf(exchange),
+          ...fillingOf(exchange),
+          ...silenceOf(exchange),
+        }
       : { status };
   sendJson(exchange, failed ? 503 : 200, shown);
+}
+
+/** A region goes on while it is cut off, so the silence of another one does not make a node unready. */
+function silenceOf({ services }: Exchange): object {
+  const silent = shownSilences(silenceOfRegions(services));
+  return silent.length === 0 ? {} : { silent_regions: silent };
 }
 
 /** An expiring certificate does not make a node unready, because it is valid until its end. */
@@ -71,16 +85,19 @@ function readiness({ services, shared }: Exchange): Readonly<Record<string, stri
   const region = regionOf(services);
   const needsLeader = databases.names().some((name) => isLogged(databases.replication(name)));
   if (!needsLeader || membership !== 'ok') return { store, membership, ...region };
-  const cause = peersRefusal({ services });
+  const cause = peersRefusal({ services }) ?? missingVotes(services, cluster);
   const leader = cause === undefined ? 'no leader is known' : `no leader is known. ${cause}`;
   return { store, membership, ...region, leader: status.leader === undefined ? leader : 'ok' };
 }
 
 /** A region with several nodes needs a leader for its multi-leader databases. */
-function regionOf({ region }: Exchange['services']): { readonly region?: string } {
+function regionOf(services: Exchange['services']): { readonly region?: string } {
+  const { region } = services;
   if (region?.status() === undefined) return {};
   const { leader, region: name } = region.standing();
-  return { region: leader === undefined ? `no leader is known in ${name}` : 'ok' };
+  if (leader !== undefined) return { region: 'ok' };
+  const cause = missingVotes(services, region.leadership);
+  return { region: `no leader is known in ${name}${cause === undefined ? '' : `. ${cause}`}` };
 }
 
 /**

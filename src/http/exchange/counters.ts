@@ -11,6 +11,8 @@ export interface Counters {
   readonly durationCounts: number[];
   /** In seconds. */
   durationSum: number;
+  /** The moment of the last backup of all databases that was sent to its end, in milliseconds since 1970. */
+  backupAtMs?: number;
 }
 
 /** In seconds: from a read in memory to a write that waits for a leader. */

@@ -9,6 +9,7 @@ import type { LeaderServices } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import { heldBytesMax } from '../exchange/connections.ts';
 import { ClientGone, type Exchange, forwardedHeader, noTerms, type Settled } from '../exchange/exchange.ts';
+import { missingVotes } from '../exchange/silence.ts';
 import { feedPatienceMs } from '../feeds/feed.ts';
 
 /** Time between two attempts if no change of leader is reported. */
@@ -30,7 +31,7 @@ export async function goToLeader(
   while (true) {
     const place = await cluster.leader(Math.max(0, deadline - performance.now()));
     if (place.kind === 'here') return noTerms;
-    if (place.kind === 'none') throw nobodyLeads(exchange);
+    if (place.kind === 'none') throw nobodyLeads(exchange, cluster);
     if (place.kind === 'removed') throw failure('removed_from_cluster', place.advice);
     const isForwarded = exchange.header(forwardedHeader) !== undefined;
     const { forwarder } = exchange.shared;
@@ -48,9 +49,9 @@ export async function goToLeader(
   }
 }
 
-function nobodyLeads(exchange: Exchange): TercetError {
+function nobodyLeads(exchange: Exchange, cluster: LeaderServices): TercetError {
   const refusal = diskRefusal(exchange);
-  const cause = peersRefusal(exchange);
+  const cause = peersRefusal(exchange) ?? missingVotes(exchange.services, cluster);
   if (refusal === undefined) {
     return failure('no_leader', cause && `Nobody leads at the moment; the write did not happen. ${cause}`);
   }

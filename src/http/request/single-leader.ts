@@ -24,6 +24,7 @@ import {
   type Terms,
   writeMark,
 } from '../exchange/exchange.ts';
+import { missingVotes } from '../exchange/silence.ts';
 import { ackWish } from '../input/ack-parameters.ts';
 import { count, flag } from '../input/query.ts';
 import { causeHere, goToLeader, holdSmallBody, readBarrier } from './at-leader.ts';
@@ -160,7 +161,7 @@ function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => 
 
 async function linearizable(exchange: Exchange, cluster: LeaderServices): Promise<string> {
   const { by } = await readBarrier(exchange, cluster).catch(
-    refused(exchange, 'It cannot be told whether this node is current.'),
+    refused(exchange, cluster, 'It cannot be told whether this node is current.'),
   );
   return `linearizable;by=${by}`;
 }
@@ -173,7 +174,7 @@ async function bounded(exchange: Exchange, cluster: LeaderServices, stalenessMsM
   }
   const age = stalenessMs === undefined ? 'of unknown age' : `${Math.ceil(stalenessMs)} ms old`;
   const { by } = await readBarrier(exchange, cluster).catch(
-    refused(exchange, `The data on this node is ${age}.`),
+    refused(exchange, cluster, `The data on this node is ${age}.`),
   );
   return `linearizable;by=${by}`;
 }
@@ -185,14 +186,15 @@ function shownStaleness(stalenessMs: number | undefined): string {
 function reach(exchange: Exchange, cluster: LeaderServices, position: GroupPosition): Promise<void> {
   return cluster
     .waitForPosition(position, leaderWaitMs)
-    .catch(refused(exchange, 'This node has not got as far as Tercet-After says.'));
+    .catch(refused(exchange, cluster, 'This node has not got as far as Tercet-After says.'));
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */
-function refused(exchange: Exchange, reason: string): (cause: unknown) => never {
+function refused(exchange: Exchange, cluster: LeaderServices, reason: string): (cause: unknown) => never {
   return (cause) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
-    const why = [reason, cause.reason, causeHere(exchange)].filter(Boolean).join(' ');
+    const advice = causeHere(exchange) ?? missingVotes(exchange.services, cluster);
+    const why = [reason, cause.reason, advice].filter(Boolean).join(' ');
     throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`);
   };
 }

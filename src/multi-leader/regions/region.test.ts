@@ -159,6 +159,23 @@ test('a node goes on by itself when the one through which it entered a region wa
   await write(node.databases.get('notes'), 'after', {});
 });
 
+test('a node that a forced leader left behind stays in its region, until the region lacks its vote', async () => {
+  const { n1, n2 } = await openRegion(createMemoryStore());
+  const disks = () => n1.region.status()?.members.map(({ id, kind }) => `${id} ${kind}`);
+  const before = disks();
+  n1.leaveOtherBehind();
+  const { answer } = n2;
+  let rounds = 0;
+  n2.answer = (from, kind, bytes) => {
+    if (kind === 65) rounds += 1;
+    return answer(from, kind, bytes);
+  };
+  await expect.poll(() => rounds).toBeGreaterThan(1);
+  expect(disks()).toEqual(before);
+  await n2.close();
+  await expect.poll(() => n1.region.status()?.members.length ?? 1).toBe(1);
+});
+
 test('a node that is too busy to say its region stays in it, and one that was removed comes back', async () => {
   const { n1, n2, voters } = await openRegion(createMemoryStore());
   const { answer } = n2;

@@ -154,6 +154,10 @@ export class Region implements RegionServices {
     return this.#standings.isPresent(node);
   }
 
+  silentMs(node: string): number {
+    return this.#standings.silentMs(node);
+  }
+
   /** Calls back when this node enters or leaves a region, when another node leads it, and after each round of questions. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);

@@ -41,6 +41,8 @@ export class Standings {
   readonly #known = new Map<string, RegionStanding>();
   /** Nodes that answered in the last round. */
   #present: ReadonlySet<string> = new Set();
+  /** When each node that does not answer was first asked in vain, by the monotonic clock. */
+  #silentSince: ReadonlyMap<string, number> = new Map();
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -57,6 +59,12 @@ export class Standings {
 
   isPresent(name: string): boolean {
     return this.#present.has(name);
+  }
+
+  /** For how long the node has left questions unanswered; 0 if it answered the last one. */
+  silentMs(name: string): number {
+    const since = this.#silentSince.get(name);
+    return since === undefined ? 0 : this.#context.clock.monotonic() - since;
   }
 
   start(): void {
@@ -92,6 +100,7 @@ export class Standings {
 
   async #askAll(): Promise<void> {
     const present = new Set<string>();
+    const askedAt = this.#context.clock.monotonic();
     await Promise.all(
       this.#context.peers().map(async ({ name }) => {
         const answer = await this.#ask(name, { op: 'standing' });
@@ -101,6 +110,8 @@ export class Standings {
       }),
     );
     this.#present = present;
+    const silent = this.#context.peers().filter(({ name }) => !present.has(name));
+    this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? askedAt]));
     if (!this.#isStopped) await this.#context.onRound();
   }
 

@@ -38,6 +38,8 @@ export interface RegionNode {
   other: RegionStanding;
   /** Removes the other node from the cluster. It does not answer any more. */
   removeOther(): void;
+  /** Makes the cluster go on without the other node, as a forced leader does. */
+  leaveOtherBehind(): void;
   answer: Inbox['onRequest'];
   readonly receive: Inbox['onMessage'];
   createDatabase(name: string): Promise<void>;
@@ -147,6 +149,11 @@ export async function openRegionNode(
     createDatabase,
     other: alone,
     removeOther: () => {
+      isRemoved = true;
+    },
+    leaveOtherBehind: () => {
+      const status = group.status.bind(group);
+      group.status = () => ({ ...status(), leftBehind: [{ id: peer, name: peer }] });
       isRemoved = true;
     },
     answer: inbox.onRequest,

@@ -1,0 +1,115 @@
+/** What the nodes answer to `tercet status`, and whether that is well. Optional members are missing in earlier releases. */
+
+/** The answer of `GET /_cluster`. */
+export interface ShownCluster {
+  readonly node: string;
+  readonly version?: string;
+  readonly region_name?: string | null;
+  /** Why the node is being filled, in a sentence that begins with "this node". */
+  readonly filling?: string | null;
+  /** Why no leader is elected, and what to do. */
+  readonly missing_votes?: string | null;
+  readonly left_behind?: readonly string[];
+  readonly silent_nodes?: readonly ShownSilence[];
+  readonly silent_regions?: readonly ShownSilence[];
+  /** Null when the node is no member of the group. */
+  readonly kind: string | null;
+  /** Set when the node has been removed: the node that said so, and what to do. */
+  readonly removed: { readonly by: string; readonly advice: string } | null;
+  /** Whether the node waits to be taken into a group. */
+  readonly awaits_admission: boolean;
+  /** Set when peers are in another group: these peers, and what to do. */
+  readonly split: {
+    readonly nodes: readonly { readonly name: string; readonly url: string | null }[];
+    readonly advice: string;
+  } | null;
+  /** What is wrong with the node's disk. Undefined in answers of earlier versions. */
+  readonly disk?: string | null;
+  readonly role: string;
+  readonly term: number;
+  readonly leader: string | null;
+  readonly leader_choice: string;
+  readonly has_quorum: boolean | null;
+  readonly quorum: {
+    readonly voters: number;
+    readonly needed: number;
+    readonly in_touch: number | null;
+  } | null;
+  /** The epochs, oldest first. */
+  readonly epochs: readonly {
+    readonly term: number;
+    readonly leader: string;
+    readonly first_index: number;
+  }[];
+  /** How writes are acknowledged, by database. */
+  readonly acknowledgement: Readonly<
+    Record<
+      string,
+      { readonly ack: string; readonly followers?: number | string; readonly on_timeout: string }
+    >
+  >;
+  /** The number of those databases, also of those that `limit` left out. */
+  readonly acknowledgement_total?: number;
+  readonly commit: number;
+  readonly applied: number;
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly url: string | null;
+    readonly kind: string;
+    readonly lag_entries: number | null;
+    readonly lag_ms: number | null;
+  }[];
+  /** The group that leads the databases of the node's region. Null for a region of one node; undefined in earlier versions. */
+  readonly region?: ShownRegion | null;
+  /** `detour`: why the node copies from all regions nevertheless. Undefined in earlier versions. */
+  readonly topology?: { readonly name: string; readonly detour: string | null } | null;
+  /** From where the node copies multi-leader databases. Undefined in earlier versions. */
+  readonly links?: readonly ShownLink[];
+}
+
+interface ShownRegion {
+  readonly name: string | null;
+  readonly term: number;
+  readonly leader: string | null;
+  readonly missing_votes?: string | null;
+  readonly nodes: readonly { readonly name: string; readonly kind?: string }[];
+}
+
+export interface ShownSilence {
+  readonly name: string;
+  readonly silent_ms: number;
+}
+
+export interface ShownLink {
+  readonly from: string;
+  readonly changes_pending: number | null;
+  /** Undefined in earlier versions, as `error` is. */
+  readonly lag_ms?: number;
+  readonly error?: string | null;
+}
+
+export interface SeenNode {
+  readonly name: string;
+  readonly url: string | null;
+  /** Undefined when the node did not answer. */
+  readonly cluster: ShownCluster | undefined;
+  /** Whether the node is in another group than the node that was asked first. */
+  readonly isStranger?: boolean;
+}
+
+/** Each region with several nodes, as the node of it says that has heard of the latest leader. */
+export function regionsIn(seen: readonly SeenNode[]): readonly ShownRegion[] {
+  const rank = ({ leader }: ShownRegion) => (leader === null ? 0 : 1);
+  const views = seen
+    .flatMap(({ cluster }) => cluster?.region ?? [])
+    .toSorted((left, right) => left.term - right.term || rank(left) - rank(right));
+  const latest = new Map(views.map((region) => [region.name ?? '', region]));
+  return [...latest].toSorted(([left], [right]) => (left < right ? -1 : 1)).map(([, region]) => region);
+}
+
+/** Whether databases of every strategy take writes, and the regions reach each other. */
+export function isWell(seen: readonly SeenNode[]): boolean {
+  const isLed = seen.some(({ cluster }) => cluster?.role === 'leader' && cluster.has_quorum === true);
+  const isApart = seen.some(({ cluster }) => cluster?.split || cluster?.silent_regions?.length);
+  return isLed && !isApart && regionsIn(seen).every(({ leader }) => leader !== null);
+}
