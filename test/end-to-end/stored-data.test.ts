@@ -1,5 +1,5 @@
 /**
- * Data that a released build stored opens whole. `fixtures/stored-by-7ee47a3.tar.gz` has the data directories of three nodes
+ * Data that a released build stored opens whole. Each `fixtures/stored-by-*.tar.gz` has the data directories of three nodes
  * with databases of every strategy, and in `picture.json` what their clients were shown.
  */
 
@@ -25,44 +25,30 @@ interface StoredDatabase {
   readonly winner: object;
 }
 
-type Picture = Readonly<Record<string, StoredDatabase>>;
+/** `sinceRegions` has the answers of queries and functions for each database, and under `pages` a live text. */
+type Picture = Readonly<Record<string, StoredDatabase>> & {
+  readonly sinceRegions?: Readonly<Record<string, object>>;
+};
 
-const fixture = join(import.meta.dirname, '..', 'fixtures', 'stored-by-7ee47a3.tar.gz');
+const releases = [
+  { release: '7ee47a3', regions: undefined },
+  { release: '35f39a2', regions: ['seoul', 'seoul', 'oregon'] },
+];
 const databases = ['ledger', 'quick', 'shared', 'carts', 'last'];
 const authorization = `Basic ${Buffer.from('admin:secret').toString('base64')}`;
 
-const harness = openHarness();
-const nodes: TestNode[] = [];
-let directory: string;
-let picture: Picture;
-
-beforeAll(async () => {
-  directory = await harness.temporaryDirectory();
-  await promisify(execFile)('tar', ['xzf', fixture, '-C', directory]);
-  picture = JSON.parse(await readFile(join(directory, 'picture.json'), 'utf8')) as Picture;
-  const names = ['n1', 'n2', 'n3'];
-  const ports = await freePorts(names.length);
-  const peers = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
-  const start = (name: string, at: number) =>
-    harness.startNode({
-      ...{ name, peers, port: ports[at]!, dataDirectory: join(directory, name) },
-      flags: ['--cluster', 'promises', '--admin', 'admin:secret'],
-      environment: { TERCET_SECRET: 'promises-secret-held-out' },
-    });
-  nodes.push(...(await Promise.all(names.map(start))));
-});
-
-afterAll(() => harness.close());
-
-async function get(node: TestNode, path: string): Promise<Response> {
-  return fetch(`${node.url}${path}`, { headers: { authorization, accept: 'application/json' } });
+async function ask(node: TestNode, path: string, posted?: object): Promise<Response> {
+  return fetch(`${node.url}${path}`, {
+    headers: { authorization, accept: 'application/json', 'content-type': 'application/json' },
+    ...(posted && { method: 'POST', body: JSON.stringify(posted) }),
+  });
 }
 
 /** Asks again while the nodes still find each other. */
-async function shown(node: TestNode, path: string): Promise<unknown> {
+async function shown<Body>(node: TestNode, path: string, posted?: object): Promise<Body> {
   return waitUntil(`${node.name} answers ${path}`, async () => {
-    const answer = await get(node, path);
-    const body: unknown = await answer.json();
+    const answer = await ask(node, path, posted);
+    const body = (await answer.json()) as Body;
     return answer.status === 503 ? undefined : body;
   });
 }
@@ -71,72 +57,134 @@ function pathOf(id: string): string {
   return id.startsWith('_design/') ? id : encodeURIComponent(id);
 }
 
-async function documentsOn(node: TestNode, name: string): Promise<StoredDatabase['documents']> {
-  const found: Record<string, readonly string[]> = {};
-  for (const id of Object.keys(picture[name]!.documents)) {
-    const leaves = await shown(node, `/${name}/${pathOf(id)}?open_revs=all&revs=true`);
-    found[id] = (leaves as object[]).map((leaf) => JSON.stringify(leaf)).sort();
-  }
-  return found;
-}
+describe.each(releases)('stored by $release', ({ regions, release }) => {
+  const harness = openHarness();
+  const nodes: TestNode[] = [];
+  let directory: string;
+  let picture: Picture;
 
-describe.each(databases)('%s', (name) => {
-  test('has every leaf, body, attachment and setting on every node', async () => {
-    const stored = picture[name]!;
-    for (const node of nodes) {
-      expect(await documentsOn(node, name)).toEqual(stored.documents);
-      const { doc_count, doc_del_count } = (await shown(node, `/${name}`)) as StoredDatabase;
-      expect({ doc_count, doc_del_count }).toEqual({
-        doc_count: stored.doc_count,
-        doc_del_count: stored.doc_del_count,
+  beforeAll(async () => {
+    directory = await harness.temporaryDirectory();
+    const fixture = join(import.meta.dirname, '..', 'fixtures', `stored-by-${release}.tar.gz`);
+    await promisify(execFile)('tar', ['xzf', fixture, '-C', directory]);
+    picture = JSON.parse(await readFile(join(directory, 'picture.json'), 'utf8')) as Picture;
+    const names = ['n1', 'n2', 'n3'];
+    const ports = await freePorts(names.length);
+    const peers = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
+    const start = (name: string, at: number) =>
+      harness.startNode({
+        ...{ name, peers, port: ports[at]!, dataDirectory: join(directory, name) },
+        flags: [
+          '--cluster',
+          'promises',
+          '--admin',
+          'admin:secret',
+          ...(regions ? ['--region', regions[at]!] : []),
+        ],
+        environment: { TERCET_SECRET: 'promises-secret-held-out' },
       });
-      expect(await shown(node, `/${name}/_security`)).toEqual(stored.security);
-      expect(await shown(node, `/${name}/torn?conflicts=true`)).toEqual(stored.winner);
-      const file = await get(node, `/${name}/with-files/a%20b/%C3%BC.txt`);
-      const content = Buffer.from(await file.arrayBuffer());
-      expect(createHash('sha256').update(content).digest('hex')).toBe(stored.file);
-    }
-    expect(await shown(nodes[0]!, `/${name}/_local/checkpoint`)).toMatchObject({ last: stored.local });
+    nodes.push(...(await Promise.all(names.map(start))));
   });
-});
 
-test('the conflicts in it are counted', async () => {
-  const isLive = (leaf: string) => !(JSON.parse(leaf) as { ok: { _deleted?: boolean } }).ok._deleted;
-  let all = 0;
-  for (const name of databases) {
-    const documents = Object.values(picture[name]!.documents);
-    const expected = documents.filter((leaves) => leaves.filter(isLive).length > 1).length;
-    all += expected;
-    for (const node of nodes) {
-      await waitUntil(`${node.name} has counted ${name}`, async () => {
-        const shownNow = (await shown(node, `/${name}`)) as { open_conflicts?: number };
-        return shownNow.open_conflicts === expected;
-      });
-    }
+  afterAll(() => harness.close());
+
+  async function documentsOn(node: TestNode, name: string): Promise<StoredDatabase['documents']> {
+    const found: Record<string, readonly string[]> = {};
+    const read = async (id: string) => {
+      const leaves = await shown(node, `/${name}/${pathOf(id)}?open_revs=all&revs=true`);
+      found[id] = (leaves as object[]).map((leaf) => JSON.stringify(leaf)).sort();
+    };
+    await Promise.all(Object.keys(picture[name]!.documents).map(read));
+    return found;
   }
-  expect(all).toBeGreaterThan(0);
-  const metrics = await (await get(nodes[0]!, '/metrics')).text();
-  expect(metrics).toMatch(/^tercet_open_conflicts\{strategy="multi-leader"\} \d+$/m);
-});
 
-test('a user signs in with the password of before', async () => {
-  for (const node of nodes) {
-    const answer = await fetch(`${node.url}/_session`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ name: 'ben', password: 'old secret' }),
+  describe.each(databases)('%s', (name) => {
+    test('has every leaf, body, attachment and setting on every node', async () => {
+      const stored = picture[name]!;
+      for (const node of nodes) {
+        expect(await documentsOn(node, name)).toEqual(stored.documents);
+        const { doc_count, doc_del_count } = (await shown(node, `/${name}`)) as StoredDatabase;
+        expect({ doc_count, doc_del_count }).toEqual({
+          doc_count: stored.doc_count,
+          doc_del_count: stored.doc_del_count,
+        });
+        expect(await shown(node, `/${name}/_security`)).toEqual(stored.security);
+        expect(await shown(node, `/${name}/torn?conflicts=true`)).toEqual(stored.winner);
+        const file = await ask(node, `/${name}/with-files/a%20b/%C3%BC.txt`);
+        const content = Buffer.from(await file.arrayBuffer());
+        expect(createHash('sha256').update(content).digest('hex')).toBe(stored.file);
+      }
+      expect(await shown(nodes[0]!, `/${name}/_local/checkpoint`)).toMatchObject({ last: stored.local });
     });
-    expect(answer.status).toBe(200);
-  }
-});
-
-test('the directories have the present format, and open again after a kill', async () => {
-  const [first] = nodes;
-  await waitUntil('the upgrade ended', async () => {
-    const format = await readFile(join(directory, 'n1', 'FORMAT'), 'utf8');
-    return format.includes('"format":2') && !format.includes('upgrading');
   });
-  await first!.kill();
-  await first!.start();
-  expect(await documentsOn(first!, 'ledger')).toEqual(picture.ledger!.documents);
+
+  test('the conflicts in it are counted', async () => {
+    const isLive = (leaf: string) => !(JSON.parse(leaf) as { ok: { _deleted?: boolean } }).ok._deleted;
+    let all = 0;
+    for (const name of databases) {
+      const documents = Object.values(picture[name]!.documents);
+      const expected = documents.filter((leaves) => leaves.filter(isLive).length > 1).length;
+      all += expected;
+      for (const node of nodes) {
+        await waitUntil(`${node.name} has counted ${name}`, async () => {
+          const shownNow = (await shown(node, `/${name}`)) as { open_conflicts?: number };
+          return shownNow.open_conflicts === expected;
+        });
+      }
+    }
+    expect(all).toBeGreaterThan(0);
+    const metrics = await (await ask(nodes[0]!, '/metrics')).text();
+    expect(metrics).toMatch(/^tercet_open_conflicts\{strategy="multi-leader"\} \d+$/m);
+  });
+
+  if (regions !== undefined) {
+    test.each(databases)('indexes, views and validation of %s answer as they did', async (name) => {
+      const query = { selector: { text: { $gt: '8' } }, fields: ['_id'], sort: ['text'], limit: 200 };
+      for (const node of nodes) {
+        const { docs } = await shown<{ docs: { _id: string }[] }>(node, `/${name}/_find`, query);
+        const { rows } = await shown<{ rows: unknown }>(
+          node,
+          `/${name}/_design/sums/_view/tens?group_level=1`,
+        );
+        const { total } = await shown<{ total: number }>(node, `/${name}/_conflicts`);
+        expect(picture.sinceRegions![name]).toMatchObject({
+          found: docs.map(({ _id }) => _id),
+          rows,
+          conflicts: total,
+        });
+        expect(await shown(node, `/${name}`, { forbidden: true })).toMatchObject({ error: 'forbidden' });
+      }
+    });
+
+    test('a live text has its history, and the settings of the cluster are there', async () => {
+      for (const node of nodes) {
+        const { text } = await shown<{ text: string }>(node, '/pages/home');
+        const { versions } = await shown<{ versions: unknown[] }>(node, '/pages/_collaborate/home');
+        const cors = await shown(node, '/_node/_local/_config/cors/origins');
+        expect({ text, versions: versions.length > 0, cors }).toEqual(picture.sinceRegions!.pages);
+      }
+    });
+  }
+
+  test('a user signs in with the password of before', async () => {
+    for (const node of nodes) {
+      const answer = await fetch(`${node.url}/_session`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ name: 'ben', password: 'old secret' }),
+      });
+      expect(answer.status).toBe(200);
+    }
+  });
+
+  test('the directories have the present format, and open again after a kill', async () => {
+    const [first] = nodes;
+    await waitUntil('the upgrade ended', async () => {
+      const format = await readFile(join(directory, 'n1', 'FORMAT'), 'utf8');
+      return format.includes('"format":2') && !format.includes('upgrading');
+    });
+    await first!.kill();
+    await first!.start();
+    expect(await documentsOn(first!, 'ledger')).toEqual(picture.ledger!.documents);
+  });
 });
