@@ -2,7 +2,8 @@
 
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
 let leaving: FakeNode;
@@ -65,7 +66,7 @@ function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
   return { opened, open };
 }
 
-it('answers requests on kept connections, and says with each that the connection closes', async () => {
+it('answers requests on kept connections, and closes these with a refusal or once the port is closed', async () => {
   const clients = [client(), client()];
   for (const ask of clients) expect((await ask('GET', '/'))[1]).toBe('keep-alive');
   const mayGo = gate();
@@ -73,11 +74,31 @@ it('answers requests on kept connections, and says with each that the connection
   const [status, connection, text] = await clients[0]!('GET', '/readyz');
   expect([status, connection]).toEqual([503, 'close']);
   expect(text).toContain('is being stopped');
+  // A new connection could arrive just as the port closes.
+  expect((await clients[1]!('PUT', '/ledger/a', '{}')).slice(0, 2)).toEqual([201, 'keep-alive']);
   mayGo.open();
   await expect.poll(() => leaving.app.server.listening).toBe(false);
   // Who was connected is still heard.
   expect((await clients[1]!('GET', '/ledger')).slice(0, 2)).toEqual([200, 'close']);
   await left;
+});
+
+it('keeps silent connections for as long as other clients still send', async () => {
+  const clients = Array.from({ length: 12 }, client);
+  for (const ask of clients) await ask('GET', '/');
+  vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
+  try {
+    const left = leaving.app.leave(handOver);
+    while (leaving.app.server.listening) await nextTurn();
+    for (const ask of clients) {
+      await vi.advanceTimersByTimeAsync(100);
+      expect((await ask('GET', '/')).slice(0, 2)).toEqual([200, 'close']);
+    }
+    await vi.advanceTimersByTimeAsync(10_000);
+    await left;
+  } finally {
+    vi.useRealTimers();
+  }
 });
 
 it('parts with clients that are silent', async () => {

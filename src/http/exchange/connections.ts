@@ -1,14 +1,18 @@
 /**
  * The connections of clients, and how a node that stops closes them without losing a request:
  *
- *     answers say "Connection: close" ──► long writes end ──► leadership is handed over ──► no new client is accepted
- *                                                                   none is left ◄── the silent ones are closed ◄──┘
+ *     long writes end ──► leadership is handed over ──► the port closes ──► answers say "Connection: close"
+ *                                                     none is left ◄── the silent ones are closed ◄──┘
  *
  * While a leader hands over, it refuses short writes, which then go to the next leader. The body of a long write can be read
  * only once: a long write that has begun is finished first, and a later one waits, unread, until there is another leader.
  *
  * A client may send its next request at the very moment at which its connection is closed, and would not know whether that
  * request was handled. So a connection stays open until its client was told that it closes, or has sent nothing for a moment.
+ * While requests still arrive on some connections, the silent ones probably belong to busy clients, too. They get more time.
+ *
+ * Closing the port resets connections that are just arriving. So clients keep their connections until the port is closed, and do
+ * not come back with a new one for each request.
  */
 
 import { type Socket, Server as SocketServer } from 'node:net';
@@ -19,6 +23,8 @@ import type { OpenRequest, OpenRequests } from './open-requests.ts';
 const lookMs = 50;
 /** A connection counts as silent after this many looks in a row found no request. */
 const silentLooksMin = 4;
+/** The longest pause between two requests of a busy client that the node waits for. */
+const pauseMsMax = 2_000;
 
 /** Smaller bodies are kept in memory, so that they can be sent to the next leader too. */
 export const heldBytesMax = 65_536;
@@ -39,6 +45,9 @@ export class Connections {
   #leaving: Leaving | undefined;
   /** Number of connections so far. */
   #seen = 0;
+  /** When a client was last told that its connection closes. */
+  #toldAtMs = 0;
+  #isPortClosed = false;
 
   constructor(open: Pick<OpenRequests, 'on' | 'latestOn'>) {
     this.#open = open;
@@ -65,16 +74,21 @@ export class Connections {
     this.#sockets.delete(socket);
   }
 
-  /** From now on every answer tells its client that the connection closes. Resolves with the result of `handOver`. */
+  /** Begins to stop. Resolves with the result of `handOver`. */
   leave(handOver: () => Promise<void>, timeMsMax: number): Promise<void> {
     const handedOver = this.#longWritesEnd(timeMsMax).then(handOver);
     this.#leaving = { atMs: performance.now(), handedOver: handedOver.catch(() => undefined) };
     return handedOver;
   }
 
-  /** Whether the connection closes with the answer to this request. It does not while later requests on it wait for answers. */
-  closesAfter(request: { readonly socket: Socket }): boolean {
-    return this.isLeaving && this.#open.latestOn(request.socket)?.request === request;
+  /**
+   * Whether the connection closes with the answer to this request. It does not while later requests on it wait for answers.
+   * @param isTurnedAway whether the client has to ask another node anyway
+   */
+  closesAfter(request: { readonly socket: Socket }, isTurnedAway: boolean): boolean {
+    if (!(isTurnedAway ? this.isLeaving : this.#isPortClosed)) return false;
+    this.#toldAtMs = performance.now();
+    return this.#open.latestOn(request.socket)?.request === request;
   }
 
   /** Accepts no more connections. Resolves once all clients are gone, or with the number that is left after `timeMsMax`. */
@@ -83,8 +97,15 @@ export class Connections {
     await this.#allSeen(deadline);
     // `close` of an HTTP server would also cut idle connections, perhaps while a request arrives.
     if (server.listening) SocketServer.prototype.close.call(server);
+    this.#isPortClosed = true;
+    const closedAtMs = performance.now();
     while (this.#sockets.size > 0 && performance.now() < deadline) {
-      for (const [socket, silence] of this.#sockets) this.#look(socket, silence);
+      // A request that came late shows how long clients pause, and others may pause some times as long.
+      const pauseMs = Math.min(4 * (this.#toldAtMs - closedAtMs), pauseMsMax);
+      const areClientsDone = performance.now() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
+      for (const [socket, silence] of this.#sockets) {
+        if (this.#silentLooks(socket, silence) >= silentLooksMin && areClientsDone) socket.destroySoon();
+      }
       await new Promise((resolve) => setTimeout(resolve, lookMs));
     }
     return this.#sockets.size;
@@ -117,11 +138,11 @@ export class Connections {
     clearTimeout(timer);
   }
 
-  #look(socket: Socket, silence: Silence): void {
+  #silentLooks(socket: Socket, silence: Silence): number {
     const isSilent = socket.bytesRead === silence.bytesRead && this.#open.on(socket).length === 0;
     silence.looks = isSilent ? silence.looks + 1 : 0;
     silence.bytesRead = socket.bytesRead;
-    if (silence.looks >= silentLooksMin) socket.destroySoon();
+    return silence.looks;
   }
 }
 

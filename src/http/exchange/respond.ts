@@ -40,7 +40,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   if (answerMark !== undefined) all = [...all, ...answerMark.headers()];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
   if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(request));
-  if (exchange.shared.connections.closesAfter(request)) response.shouldKeepAlive = false;
+  if (exchange.shared.connections.closesAfter(request, told === 503)) response.shouldKeepAlive = false;
   response.writeHead(told, all as string[]);
 }
 

@@ -61,8 +61,11 @@ export class StreamedAnswer {
 
   /** Sends the head now, so that the client of a quiet feed knows that it is connected. */
   open(): void {
+    const { request, response, shared } = this.#exchange;
+    // A node that stops ends its feeds at once.
+    if (shared.connections.closesAfter(request, true)) response.shouldKeepAlive = false;
     this.#begin();
-    this.#exchange.response.flushHeaders();
+    response.flushHeaders();
   }
 
   /** If this returns a promise, await it right before reading large data for this answer. */
