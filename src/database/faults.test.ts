@@ -1,6 +1,6 @@
 /** What a database reports and keeps when something fails half-way, or happens at the worst moment. */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { failure } from '../errors.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
@@ -10,6 +10,7 @@ import {
   arrival,
   collectChanges,
   edit,
+  openLeaderlessDatabase,
   openTestDatabase,
   openTestDatabases,
   write,
@@ -171,4 +172,17 @@ describe('The last sequence of a feed read backwards', () => {
     expect({ lastSequence, pending }).toEqual({ lastSequence: rows[0]?.sequence, pending: 0 });
     expect(lastSequence).toBe(database.currentSequence());
   });
+});
+
+it('writes nothing for a turn in which all work failed', async () => {
+  const store = createMemoryStore();
+  const database = await openLeaderlessDatabase({ store });
+  const commits = vi.spyOn(store, 'commit');
+  const failing = database.submit((turn) => {
+    turn.leaderless?.newStamp();
+    throw failure('service_unavailable');
+  });
+  await expect(failing).rejects.toMatchObject({ code: 'service_unavailable' });
+  await database.ensureFullCommit();
+  expect(commits.mock.calls.map(([, options]) => options)).toEqual([]);
 });

@@ -72,6 +72,8 @@ export class Writer {
 
   async #turn(): Promise<void> {
     const { tasks, turn } = this.#gather();
+    // A task that failed may have moved the clock of stamps. That alone is not worth a commit, whose patience would have no end.
+    if (tasks.length === 0) return;
     try {
       const patienceMs = Math.min(...tasks.map(({ options }) => options.patienceMs ?? 0));
       await this.#host.commit(turn.finish(), { patienceMs });

@@ -1,5 +1,6 @@
 import { type DestinationStream, pino } from 'pino';
 import type { LogLevel } from '../config.ts';
+import { TercetError } from '../errors.ts';
 import type { Log } from './log.ts';
 
 /** The bytes that may wait while the log's reader takes nothing; further lines are lost. */
@@ -14,7 +15,21 @@ export function createLog(level: LogLevel, node: string, fileDescriptor = 2): Lo
   const stream = process.stderr.isTTY
     ? { write: (line: string) => process.stderr.write(plainLine(line)) }
     : linesTo(fileDescriptor);
-  return pino({ level, base: { node } }, stream);
+  const lines = pino({ level, base: { node }, serializers: { err: shownError } }, stream);
+  const at = (wanted: keyof Log) => (fields: object, message: string) =>
+    lines[followsFromDisk(fields) ? 'debug' : wanted](fields, message);
+  return { info: at('info'), warn: at('warn'), error: at('error') };
+}
+
+/** The store reports the beginning and the end of trouble with its disk. Each piece of work that fails in between adds nothing. */
+function followsFromDisk({ err }: { readonly err?: unknown }): boolean {
+  return err instanceof TercetError && (err.code === 'insufficient_storage' || err.code === 'disk_failure');
+}
+
+/** A stack helps with a defect. An operating error says everything in its message. */
+function shownError(error: Error): object {
+  const shown = pino.stdSerializers.err(error);
+  return error instanceof TercetError ? { ...shown, stack: undefined } : shown;
 }
 
 function linesTo(fileDescriptor: number): DestinationStream {
@@ -45,6 +60,7 @@ export function plainLine(line: string): string {
     ([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`,
   );
   const details = shown.length === 0 ? '' : ` (${shown.join(', ')})`;
-  const cause = err === undefined ? '' : `\n  ${(err as { stack?: string }).stack ?? JSON.stringify(err)}`;
+  const { stack, message } = (err ?? {}) as Partial<Error>;
+  const cause = err === undefined ? '' : `\n  ${stack ?? message ?? JSON.stringify(err)}`;
   return `${clock} ${node} ${pino.levels.labels[level]}: ${msg ?? ''}${details}${cause}\n`;
 }

@@ -94,8 +94,10 @@ export interface LevelStoreOptions {
   readonly onDamage?: (damage: Damage) => void;
   /** The longest time that a write waits for the disk's answer. */
   readonly silenceMsMax?: number;
-  /** Called when a disk has been silent for long, and when it answers again. */
+  /** Called once when the disk fails or falls silent, and once when it takes writes again. */
   readonly report?: (what: string) => void;
+  /** Whether readers may still be at work when the store closes. Their next read is then `service_unavailable`, and no defect. */
+  readonly interruptsReaders?: boolean;
 }
 
 export type Damage =
@@ -116,6 +118,7 @@ const retryMsMaxDefault = 10_000;
 const scanEndMsMax = 5_000;
 /** A memory card takes most of this time for a batch of 64 MB. */
 const silenceMsMaxDefault = 10_000;
+const outOfFilesAdvice = 'this process may open no more files: raise its limit (ulimit -n)';
 const noBytes = new Uint8Array(0);
 /** The codes of classic-level for snapshots and iterators that were closed with their database. */
 const closedCodes: ReadonlySet<string> = new Set([
@@ -140,6 +143,7 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
     onDamage: options.onDamage ?? nothing,
     silenceMsMax: options.silenceMsMax ?? silenceMsMaxDefault,
     report: options.report ?? (() => {}),
+    interruptsReaders: options.interruptsReaders ?? false,
     release,
   };
   try {
@@ -197,6 +201,7 @@ interface Settings {
   readonly onDamage: (damage: Damage) => void;
   readonly silenceMsMax: number;
   readonly report: (what: string) => void;
+  readonly interruptsReaders: boolean;
   /** Lets another store of this process open the directory. */
   readonly release: () => void;
 }
@@ -232,6 +237,8 @@ class LevelStoreOn implements LevelStore {
   /** The keys of lost values, by their names. */
   readonly #damaged = new Map<string, Uint8Array>();
   #mendedBytes = 0;
+  /** Each failure of reading is reported once, however many reads meet it. */
+  readonly #readFailures = new Set<string>();
 
   constructor(level: Level, { identity, inspection, lastCommit, settings }: Opened) {
     this.identity = identity;
@@ -367,8 +374,18 @@ class LevelStoreOn implements LevelStore {
       if (this.#isSealing) return { result: read(), border: borderIn(level, this.#view) };
       return { result: read(), border: this.#lastCommit.unsealedFrom };
     } catch (error) {
-      throw readFailure(error);
+      throw this.#readFailure(error);
     }
+  }
+
+  #readFailure(error: unknown): TercetError {
+    if (error instanceof TercetError) return error;
+    const code = codeOf(error);
+    if (code !== undefined && closedCodes.has(code)) return reopening();
+    const detail = messageOf(error);
+    if (!this.#readFailures.has(detail)) this.#settings.report(`the disk failed while reading (${detail})`);
+    this.#readFailures.add(detail);
+    return failure('disk_failure', 'The disk failed while reading; the log of the node says more.');
   }
 
   /** Returns the error for the callers of the failed write. */
@@ -380,11 +397,11 @@ class LevelStoreOn implements LevelStore {
       await cutLog(this.#settings.storePath, this.#lastCommit.number);
       return didNotHappen(health);
     } catch (cutError) {
-      const detail = `${health.detail}; the log could not be cut: ${messageOf(cutError)}`;
-      this.#health = { ...health, detail };
+      this.#settings.report(`the failed write could not be cut off the log (${messageOf(cutError)})`);
+      const advice = health.cause === 'too_many_open_files' ? `: ${outOfFilesAdvice}` : '';
       return failure(
         'write_outcome_unknown',
-        `The disk failed during the write, which may or may not have happened: ${detail}`,
+        `The disk failed during the write, which may or may not have happened${advice}.`,
       );
     } finally {
       this.#recovery = this.#recover();
@@ -483,7 +500,7 @@ class LevelStoreOn implements LevelStore {
     try {
       for await (const pairs of chunks) yield entriesOf(pairs);
     } catch (error) {
-      throw readFailure(error);
+      throw this.#readFailure(error);
     } finally {
       this.#scansRunning -= 1;
     }
@@ -532,6 +549,8 @@ class LevelStoreOn implements LevelStore {
   }
 
   #openLevel(): Level {
+    if (this.#closing !== undefined && this.#settings.interruptsReaders)
+      throw failure('service_unavailable', 'This node is being stopped; ask another one.');
     this.#assertOpen();
     if (this.#level === undefined) throw reopening();
     return this.#level;
@@ -553,28 +572,21 @@ function readOnlyBecause(error: unknown): ReadOnly {
   if (code !== 'EMFILE' && code !== 'ENFILE' && !isOutOfFiles(detail)) {
     return { kind: 'read_only', cause: 'disk_failure', detail };
   }
-  const advice = 'this process may open no more files: raise its limit (ulimit -n)';
-  return { kind: 'read_only', cause: 'too_many_open_files', detail: `${advice} (${detail})` };
+  return { kind: 'read_only', cause: 'too_many_open_files', detail: `${outOfFilesAdvice} (${detail})` };
 }
 
+/** The system's own words name files of the server, so only the log has them. */
 function didNotHappen({ cause, detail }: ReadOnly): TercetError {
   switch (cause) {
     case 'disk_full':
-      return failure('insufficient_storage', `The disk is full; the write did not happen (${detail}).`);
+      return failure('insufficient_storage');
     case 'disk_failure':
-      return failure('disk_failure', `The disk refused the write; it did not happen (${detail}).`);
+      return failure('disk_failure');
     case 'too_many_open_files':
-      return failure('disk_failure', `The write did not happen: ${detail}.`);
+      return failure('disk_failure', `The write did not happen: ${outOfFilesAdvice}.`);
     case 'disk_silent':
       return failure('disk_failure', `The disk is silent; the write did not happen (${detail}).`);
   }
-}
-
-function readFailure(error: unknown): TercetError {
-  if (error instanceof TercetError) return error;
-  const code = codeOf(error);
-  if (code !== undefined && closedCodes.has(code)) return reopening();
-  return failure('disk_failure', `The disk failed while reading: ${messageOf(error)}`);
 }
 
 function reopening(): TercetError {

@@ -48,8 +48,12 @@ export function failureOfLevel(error: unknown): LevelFailure | undefined {
     ({ kind: 'refused', error: failure('service_unavailable', reason) }) as const;
   if (isDiskFull(message)) return refused('The disk has no room for the index.');
   if (cause.code === 'LEVEL_LOCKED') return refused('Another process has the indexes open.');
-  if (isOutOfFiles(message) || /permission denied|not permitted|read-only file/i.test(message))
-    return refused(`The system does not let the node open files of the index: ${message}.`);
+  // The message names files of the server, which clients should not read.
+  if (isOutOfFiles(message)) return refused('The node may open no more files for the index (ulimit -n).');
+  if (/permission denied|not permitted|read-only file/i.test(message))
+    return refused(
+      'The system does not let the node open files of the index: check the permissions in its data directory.',
+    );
   return { kind: 'damaged' };
 }
 

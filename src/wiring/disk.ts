@@ -34,6 +34,8 @@ export async function openStore({ dataDirectory, isInMemory }: NodeSettings, log
     createdBy: version,
     onDamage: (damage) => logDamage(log, damage),
     report: (what) => log.warn({ data: dataDirectory }, what),
+    // A node that stops waits for its writes, but not for a long list, a backup or a comparison of replicas.
+    interruptsReaders: true,
   });
 }
 

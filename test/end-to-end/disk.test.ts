@@ -88,6 +88,7 @@ function expectRefusal({ status, outcome, json }: Reply): void {
   const reason = expect.stringMatching(/did not happen|store is being reopened/);
   expect(json, text).toEqual({ error: expect.any(String), reason });
   expect(outcome, text).toBe('did_not_happen');
+  expect(text).not.toContain(tmpdir());
 }
 
 /** What was answered is there, and what was refused is not. */
@@ -168,6 +169,14 @@ describe.skipIf(disk === undefined)(`a full disk (skipped where ${reason})`, () 
       return reply.status === 201;
     });
     await expectExactly(node, written);
+    const aboutDisk = node
+      .output()
+      .split('\n')
+      .filter((line) => /disk_full|disk is full|writes are|"stack"|Warning/.test(line));
+    expect(aboutDisk).toEqual([
+      expect.stringContaining('No space left'),
+      expect.stringContaining('writes are taken again'),
+    ]);
   });
 
   test('that a killed node finds at its start is told; with room it has what was answered, and no more', async () => {
@@ -250,6 +259,7 @@ test('a node that may open no more files says so, and takes writes again once it
     if (reply.status !== 201) refused = reply;
   }
   expect(refused).toMatchObject({ status: 503, json: { reason: expect.stringContaining('ulimit -n') } });
+  expect(refused?.json.reason).not.toContain(node.dataDirectory);
   allow('1024:');
   await waitUntil('writes are taken again', async () => {
     // Node closes what it cannot accept, also for a moment after it may again.
