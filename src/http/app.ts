@@ -26,6 +26,7 @@ import { refuseForeignPage } from './request/browser-guard.ts';
 import { dispatch } from './request/router.ts';
 import { routes } from './routes.ts';
 import { answerParserError, endWith, isLate, onceArrivedIsRead } from './server/client-errors.ts';
+import { forwardingBytes, refuseLongHead } from './server/head-size.ts';
 import { TlsServer } from './server/tls-server.ts';
 import { attachUpgrades, connectionEvent } from './server/upgrades.ts';
 
@@ -80,7 +81,7 @@ export function createApp(services: Services): App {
     endWithClient: new WeakSet(),
   };
   const settings = {
-    maxHeaderSize: limits.headerBytesMax,
+    maxHeaderSize: limits.headerBytesMax + forwardingBytes,
     headersTimeout: limits.headerTimeMsMax,
     // body.ts watches bodies instead, because it can tell a slow sender from a large attachment.
     requestTimeout: 0,
@@ -204,6 +205,7 @@ function handle(
   }
   try {
     if (request.headers.host === undefined && request.httpVersion === '1.1') throw hostMissing();
+    refuseLongHead(request, shared.services.http.limits.headerBytesMax);
     refuseForeignPage(exchange);
     const pending = dispatch(routes, exchange);
     if (pending !== undefined) pending.catch((error: unknown) => answerError(exchange, error));

@@ -22,7 +22,7 @@ import type {
 import type { DatabaseSettings } from '../database/settings.ts';
 import { isDesignId, type Turn } from '../database/turn.ts';
 import { type WholeRevision, wholeRevisionsInTurn } from '../database/whole-documents.ts';
-import type { LocalWrite, WriteOptions, Writes } from '../database/writes.ts';
+import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../database/writes.ts';
 import { notAfterNow } from '../document/stamp.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
@@ -32,6 +32,10 @@ import { type DecidedOutcome, WriteRound, type WriteRoundPorts } from './write-r
 
 /** A request with more writes is cut into parts of this many, so that it does not delay others. */
 const writesPerPart = 250;
+/** Further parts wait here. In the queue of another replica they would use up their timeout. */
+const partsUnderWayMax = 20;
+/** The pace at which other replicas have to take a large write. */
+const bytesPerSecondMin = 4_000_000;
 
 export interface QuorumWritesContext {
   readonly database: Database;
@@ -142,8 +146,23 @@ export class QuorumWrites implements Writes {
     const settings = settingsOfRequest(set.settings, options.quorum ?? {});
     if (writes.length <= writesPerPart) return this.#write({ set, settings, options }, writes, apply);
     const parts: Promise<EditOutcome[]>[] = [];
+    const ended: Promise<unknown>[] = [];
+    // After a part has missed its quorum, the others go at once. Otherwise they would wait for their timeouts one after the other.
+    let isMet = true;
+    const onQuorum = (receipt: QuorumReceipt) => {
+      isMet &&= receipt.met;
+      options.onQuorum?.(receipt);
+    };
+    const asked = { set, settings, options: { ...options, onQuorum } };
     for (let at = 0; at < writes.length; at += writesPerPart) {
-      parts.push(this.#write({ set, settings, options }, writes.slice(at, at + writesPerPart), apply));
+      if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
+      const part = this.#write(asked, writes.slice(at, at + writesPerPart), apply);
+      parts.push(part);
+      ended.push(
+        part.catch(() => {
+          isMet = false;
+        }),
+      );
     }
     const settled = await Promise.allSettled(parts);
     const refused = settled.find((part) => part.status === 'rejected');
@@ -175,7 +194,7 @@ export class QuorumWrites implements Writes {
         else reject(error);
       });
       const begin = () => {
-        if (made.length > 0) round.begin(made);
+        if (made.length > 0) round.begin(made, transferMsOf(made));
       };
       const settled = database.submit((turn) => {
         const applySettings = database.applySettings();
@@ -234,6 +253,15 @@ function refusalOf(
     case 'failed':
       return hereError ?? failure('service_unavailable', 'No replica took the write; it did not happen.');
   }
+}
+
+function transferMsOf(revisions: readonly WholeRevision[]): number {
+  let bytes = 0;
+  for (const { attachments, body } of revisions) {
+    bytes += body.length;
+    for (const { blob } of attachments) bytes += blob.length;
+  }
+  return 1_000 * Math.floor(bytes / bytesPerSecondMin);
 }
 
 function isNowhere(error: unknown): boolean {

@@ -77,10 +77,15 @@ export class WriteRound<Told = WholeRevision, Own extends OwnedDatabase = Databa
     this.#firstSends = sends;
   }
 
-  /** Sends the revisions of a database's turn to the others. {@link settledHere} is told how the turn itself ended. */
-  begin(revisions: readonly Told[]): void {
+  /**
+   * Sends the revisions of a database's turn to the others. {@link settledHere} is told how the turn itself ended.
+   * @param transferMs time for the bytes of a large write, beside the timeout
+   */
+  begin(revisions: readonly Told[], transferMs = 0): void {
     this.#revisions = revisions;
-    this.#cancelDeadline = this.#ports.clock.after(this.#settings.writeTimeoutMs, () => this.#close());
+    this.#cancelDeadline = this.#ports.clock.after(this.#settings.writeTimeoutMs + transferMs, () =>
+      this.#close(),
+    );
     for (const send of this.#firstSends) this.#send(send);
   }
 

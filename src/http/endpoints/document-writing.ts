@@ -42,6 +42,9 @@ import type { DocumentTarget } from '../request/router.ts';
 import { applyLocal, deleteLocalDocument, parseLocal, putLocalDocument } from './local-documents.ts';
 import { readRelated } from './related-body.ts';
 
+/** Node's HTTP clients, and so a node that forwards, drop an answer whose head has more than 16 KiB. */
+const locationLengthMax = 15_000;
+
 const tombstoneBody = Buffer.from('{}');
 
 export function putDocument(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
@@ -318,7 +321,8 @@ function sendWritten(
     ? `_design/${encodeURIComponent(id.slice(8))}`
     : encodeURIComponent(id);
   const location = `/${encodeURIComponent(database.name)}/${path}`;
-  const headers = ['ETag', `"${revision}"`, 'Location', location];
+  const headers = ['ETag', `"${revision}"`];
+  if (location.length <= locationLengthMax) headers.push('Location', location);
   const written = { ok: true, id, rev: revision };
   // A PUT that deletes creates nothing, so its status is not 201.
   const status = deleted && exchange.method === 'PUT' ? 200 : 201;

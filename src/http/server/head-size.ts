@@ -1,0 +1,18 @@
+/**
+ * Limits the head of a request. A node that forwards a request adds its proof and the client's name and roles. So Node's parser
+ * takes more than the limit, and clients are held to the limit here.
+ */
+
+import type { IncomingMessage } from 'node:http';
+import { failure } from '../../errors.ts';
+import { forwardedHeader } from '../exchange/exchange.ts';
+
+/** Room for the headers that forwarding adds. */
+export const forwardingBytes = 8_192;
+
+/** Counts as Node's parser does: the target, and the names and values of headers. @throws TercetError `headers_too_large` */
+export function refuseLongHead({ headers, rawHeaders, url = '' }: IncomingMessage, bytesMax: number): void {
+  let bytes = url.length;
+  for (const text of rawHeaders) bytes += text.length;
+  if (bytes > bytesMax && headers[forwardedHeader] === undefined) throw failure('headers_too_large');
+}
