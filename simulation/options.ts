@@ -8,6 +8,8 @@ import { leaderlessProfileNames } from './leaderless/profiles.ts';
 import { profileNames } from './profiles.ts';
 import { regionsBugs } from './regions/canaries.ts';
 import { regionsProfileNames } from './regions/profiles.ts';
+import { streamBugs } from './stream/canaries.ts';
+import { streamProfiles } from './stream/run.ts';
 
 export interface SimulateOptions {
   /** Undefined: a random one. */
@@ -30,6 +32,7 @@ const strategies = [
   { profiles: profileNames, bugs: plantedBugs },
   { profiles: leaderlessProfileNames, bugs: leaderlessBugs },
   { profiles: regionsProfileNames, bugs: regionsBugs },
+  { profiles: [...streamProfiles.keys()], bugs: streamBugs },
 ] as const;
 
 /** An invalid command line. The message says how to correct it. */
@@ -52,12 +55,14 @@ export const usage = `Runs production replication code in a simulated world, bre
   --time SECONDS  simulated seconds in which everything may break (${secondsDefault}); healing comes after them
   --profile NAME  ${profileNames.join(', ')} (all);
                   without a leader: ${leaderlessProfileNames.join(', ')};
-                  with a leader in each region: ${regionsProfileNames.join(', ')}
+                  with a leader in each region: ${regionsProfileNames.join(', ')};
+                  many databases between regions: ${[...streamProfiles.keys()].join(', ')}
   --nodes 3|5     the default takes turns: three for even seeds, five for odd ones;
                   with regions, 3 stands for two of them and 5 for three
   --canary NAME   ${Object.keys(plantedBugs).join(', ')};
                   of leaderless profiles ${Object.keys(leaderlessBugs).join(', ')};
-                  of regions ${Object.keys(regionsBugs).join(', ')}
+                  of regions ${Object.keys(regionsBugs).join(', ')};
+                  of streams ${Object.keys(streamBugs).join(', ')}
   --trace LINES   how much of the trace to print on failure (${traceLinesDefault})
   --help
 

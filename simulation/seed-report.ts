@@ -12,6 +12,8 @@ import { regionsProfileNamed } from './regions/profiles.ts';
 import { runRegions } from './regions/run.ts';
 import { exitCodes, renderFailure } from './report.ts';
 import { nodesOfSeed, type RunSummary, run } from './run.ts';
+import { streamBugNamed } from './stream/canaries.ts';
+import { runStream, streamProfiles } from './stream/run.ts';
 
 export interface SeedReport {
   readonly seed: number;
@@ -47,6 +49,8 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
     const canary = regionsBugs[bug]?.canary ?? noRegionsCanary;
     return runRegions({ seed, nodes, seconds, profile: regions, canary });
   }
+  const topology = streamProfiles.get(name);
+  if (topology !== undefined) return runStream({ seed, nodes, seconds, topology, bug: streamBugNamed(bug) });
   const profile = profileNamed(name);
   if (profile === undefined) throw new UsageError(`There is no profile "${name}".`);
   return run({ seed, nodes, seconds, profile, canary: plantedBugs[bug]?.canary ?? noCanary });

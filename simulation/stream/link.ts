@@ -1,0 +1,135 @@
+/** Drives the production reader of a stream over the simulated network and disk. */
+
+import type { StreamEffect, StreamEvent } from '../../src/multi-leader/core/stream-model.ts';
+import { StreamReader } from '../../src/multi-leader/core/stream-reader.ts';
+import { microsecondsOf } from '../world.ts';
+import { newsWaitMs, type Region, type Surroundings } from './region.ts';
+import type { Replica, Rows } from './replica.ts';
+
+type Event = StreamEvent<Rows>;
+type Effect<Kind> = Extract<StreamEffect<Rows>, { readonly kind: Kind }>;
+
+const answerMsMax = newsWaitMs + 200;
+const diskMsMax = 20;
+
+export class Link {
+  readonly source: Region;
+  readonly target: Region;
+  readonly reader: StreamReader<Rows>;
+  readonly #around: Surroundings;
+  #writesEndAt = 0;
+
+  constructor({ source, target }: Pick<Link, 'source' | 'target'>, around: Surroundings) {
+    this.source = source;
+    this.target = target;
+    this.#around = around;
+    const checkpointOf = (database: string) => {
+      const replica = target.replicas.get(database);
+      const saved = around.bug === 'checkpoint-unread' ? undefined : replica?.checkpoints.get(source.name);
+      return replica && (saved ?? { reach: undefined, passedOver: 0 });
+    };
+    this.reader = new StreamReader({ pace: around.pace, checkpointOf }, this.#now);
+    target.links.set(source.name, this);
+    this.#tell({ kind: 'start' });
+  }
+
+  get isOpen(): boolean {
+    return this.target.links.get(this.source.name) === this;
+  }
+
+  replaced(database: string): void {
+    this.#tell({ kind: 'replaced', database });
+  }
+
+  get #now(): number {
+    return this.#around.world.now() / 1_000;
+  }
+
+  #tell(event: Event): void {
+    if (!this.isOpen) return;
+    this.#around.world.note(`${this.target.name}<${this.source.name}`, event.kind, event);
+    for (const effect of this.reader.step(event, this.#now)) this.#perform(effect);
+  }
+
+  #perform(effect: StreamEffect<Rows>): void {
+    this.#around.watch.effects[effect.kind] += 1;
+    switch (effect.kind) {
+      case 'wake':
+        this.#after(effect.delayMs, () => this.#tell({ kind: 'woken', timer: effect.timer }));
+        return;
+      case 'ask':
+        this.#request({ kind: 'no_news', reason: 'no answer' }, (answer) =>
+          this.source.tellNews(effect.question, (news) => answer({ kind: 'news', news })),
+        );
+        return;
+      case 'read':
+        this.#request({ kind: 'failed', task: effect.task, reason: 'no answer' }, (answer) =>
+          answer({ kind: 'read', task: effect.task, batch: this.source.read(effect.question) }),
+        );
+        return;
+      case 'write':
+        this.#write(effect);
+        return;
+      case 'save':
+        this.#save(effect);
+        return;
+      case 'reached':
+        this.#around.watch.reached(this.target.name, this.#replica(effect.database), effect.sequence);
+    }
+  }
+
+  /** Tells the reader the first answer, or `silence` if none comes in time. */
+  #request(silence: Event, serve: (answer: (event: Event) => void) => void): void {
+    const { network } = this.#around;
+    const [here, there] = [this.target.name, this.source.name];
+    let isOver = false;
+    const end = (event: Event) => {
+      if (isOver) return;
+      isOver = true;
+      this.#tell(event);
+    };
+    this.#after(answerMsMax, () => end(silence));
+    network.send(here, there, () => serve((event) => network.send(there, here, () => end(event))));
+  }
+
+  #write({ batch: { rows }, database, task }: Effect<'write'>): void {
+    const { bug, random, watch } = this.#around;
+    const replica = this.#replica(database);
+    const transferMs = rows.reduce((sum, row) => sum + (replica.has(row) ? 0 : row.transferMs), 0);
+    const beginsAt = bug === 'one-write-at-a-time' ? Math.max(this.#now, this.#writesEndAt) : this.#now;
+    this.#writesEndAt = beginsAt + transferMs + random.between(1, diskMsMax);
+    watch.compared += rows.length;
+    this.#after(this.#writesEndAt - this.#now, () => {
+      const { isDiskFull } = this.target;
+      const taken = isDiskFull ? random.sample(rows, rows.length >> 1) : rows;
+      const written = this.target.commit(replica, taken);
+      const tally = { checked: rows.length, missing: written, written, passedOver: 0 };
+      const hasFailed = isDiskFull && bug !== 'failed-write-counted';
+      this.#tell(
+        hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, tally },
+      );
+    });
+  }
+
+  #save({ checkpoint, database, task }: Effect<'save'>): void {
+    const { random, watch } = this.#around;
+    const replica = this.#replica(database);
+    watch.saved(this.target.name, replica, checkpoint);
+    this.#after(random.between(1, diskMsMax), () => {
+      const { isDiskFull } = this.target;
+      if (!isDiskFull) replica.checkpoints.set(this.source.name, checkpoint);
+      this.#tell(isDiskFull ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'saved', task });
+    });
+  }
+
+  #replica(database: string): Replica {
+    const replica = this.target.replicas.get(database);
+    if (replica === undefined)
+      throw new Error(`work for ${database}, which ${this.target.name} does not have`);
+    return replica;
+  }
+
+  #after(delayMs: number, work: () => void): void {
+    this.#around.world.after(microsecondsOf(delayMs), () => this.isOpen && work());
+  }
+}

@@ -1,0 +1,89 @@
+/** A replica as the stream sees it: a feed of documents, each a set of revisions, and checkpoints. */
+
+import type { Batch, Reach, StreamCheckpoint } from '../../src/multi-leader/core/stream-model.ts';
+import { type Chapter, chapterAt, withChapter } from '../../src/replication/chapters.ts';
+import { formatPosition, type Position, resumeFrom } from '../../src/replication/position.ts';
+
+export interface Written {
+  /** The identity of the database to which a client wrote the revision. */
+  readonly identity: string;
+  readonly id: string;
+  /** The time that its attachment needs to reach another region. */
+  readonly transferMs: number;
+}
+
+export type Rows = readonly Written[];
+
+export class Replica {
+  readonly name: string;
+  readonly identity: string;
+  readonly incarnation: string;
+  /** By the name of the source. */
+  checkpoints = new Map<string, StreamCheckpoint>();
+  /** In the order of the feed. */
+  #documents = new Map<string, { readonly place: number; readonly revisions: Rows }>();
+  #chapters: readonly Chapter[] = [];
+  #place = 0;
+
+  constructor({ identity, incarnation, name }: Pick<Replica, 'identity' | 'incarnation' | 'name'>) {
+    this.name = name;
+    this.identity = identity;
+    this.incarnation = incarnation;
+  }
+
+  get end(): Position {
+    return this.#positionAt(this.#place);
+  }
+
+  has(revision: Written): boolean {
+    return this.#documents.get(revision.id)?.revisions.includes(revision) === true;
+  }
+
+  /** @param chapter the run of the node; undefined in a region with a log */
+  add(revision: Written, chapter: string | undefined): void {
+    if (chapter !== undefined && this.#chapters.at(-1)?.name !== chapter)
+      this.#chapters = withChapter(this.#chapters, { name: chapter, after: this.#place });
+    const before = this.#documents.get(revision.id)?.revisions ?? [];
+    this.#place += 1;
+    this.#documents.delete(revision.id);
+    this.#documents.set(revision.id, { place: this.#place, revisions: [...before, revision] });
+  }
+
+  /** The revisions of the documents up to this place of the feed. */
+  revisions(through = this.#place): Rows {
+    return [...this.#documents.values()].flatMap(({ place, revisions }) =>
+      place <= through ? revisions : [],
+    );
+  }
+
+  /** Whether the feed still has everything that it had when a reader came so far. */
+  confirms({ end }: Reach): boolean {
+    return resumeFrom([end], this.end, this.#chapters) === end.place;
+  }
+
+  batch(after: number, rowsMax: number): Batch<Rows> {
+    const later = [...this.#documents.values()].filter(({ place }) => place > after);
+    const taken = later.slice(0, rowsMax);
+    const place = taken.at(-1)?.place ?? this.#place;
+    return {
+      after,
+      reach: { place, sequence: formatPosition(this.#positionAt(place)), end: this.end },
+      rows: taken.flatMap(({ revisions }) => revisions),
+      rowCount: taken.length,
+      pending: later.length - taken.length,
+    };
+  }
+
+  copy(): Replica {
+    const copy = new Replica(this);
+    copy.checkpoints = new Map(this.checkpoints);
+    copy.#documents = new Map(this.#documents);
+    copy.#chapters = this.#chapters;
+    copy.#place = this.#place;
+    return copy;
+  }
+
+  #positionAt(place: number): Position {
+    return { incarnation: this.incarnation, place, chapter: chapterAt(this.#chapters, place) };
+  }
+}

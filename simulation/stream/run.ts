@@ -1,0 +1,122 @@
+/**
+ * One run of the streams between regions from one seed. First clients write and everything may break. After the mending all
+ * regions must become equal. Then the run checks the costs: of rest, of a new leader, and of large writes for other databases.
+ */
+
+import type { Topology } from '../../src/config.ts';
+import { findFailure } from '../failure.ts';
+import type { RunSummary } from '../run.ts';
+import { microsecondsOf, World } from '../world.ts';
+import { newsWaitMs } from './region.ts';
+import { Regions, type RegionsOptions } from './regions.ts';
+
+export const streamProfiles: ReadonlyMap<string, Topology> = new Map([
+  ['stream', 'all'],
+  ['stream-ring', 'ring'],
+  ['stream-star', 'star:r2'],
+]);
+
+export interface StreamRunOptions extends RegionsOptions {
+  readonly seed: number;
+  /** Simulated seconds in which faults may happen. */
+  readonly seconds: number;
+}
+
+const calmMs = 2_000;
+const settleMsMax = 60_000;
+
+export function runStream(options: StreamRunOptions): RunSummary {
+  const world = new World(options.seed);
+  const regions = new Regions(world, options);
+  const failure = findFailure(new Set(['liveness']), () => {
+    useAndBreak(world, regions, options.seconds);
+    for (const check of [checkEquality, checkRest, checkNewLeader, checkFairness]) check(world, regions);
+    return regions.watch.violations;
+  });
+  const simulatedSeconds = world.now() / 1_000_000;
+  return { seed: options.seed, world, records: regions.written, simulatedSeconds, failure };
+}
+
+function useAndBreak(world: World, regions: Regions, seconds: number): void {
+  const random = world.random.fork('pace');
+  const faults = random.pick([0.03, 0.1]);
+  while (world.now() < microsecondsOf(seconds * 1_000)) {
+    wait(world, random.between(0, 25));
+    if (random.chance(faults)) regions.breakSomething();
+    else regions.use();
+  }
+  regions.mend();
+}
+
+/** All regions become equal, and each link says so in the form that the removal of a node needs. */
+function checkEquality(world: World, regions: Regions): void {
+  const { all, watch } = regions;
+  settle(world, regions);
+  watch.mustBeEqual('equality', all, all[0]!.replicas.keys());
+  for (const { reader, source, target } of regions.links) {
+    for (const [database, { end }] of source.replicas) {
+      const progress = reader.progress(database, world.now() / 1_000);
+      const { error, lagMs, pending, through = '0' } = progress;
+      if (error === undefined && lagMs === 0 && pending === 0 && Number.parseInt(through, 10) === end.place)
+        continue;
+      const shown = JSON.stringify(progress);
+      watch.report(
+        'progress',
+        `${target.name} shows ${shown} for ${database} of ${source.name} at ${end.place}`,
+      );
+    }
+  }
+}
+
+/** At rest each link only repeats its question. */
+function checkRest(world: World, { links, watch }: Regions): void {
+  const count = () => Object.values(watch.effects).reduce((sum, each) => sum + each);
+  const before = count();
+  wait(world, newsWaitMs);
+  if (count() - before > links.length) watch.report('cost', `${count() - before} effects at rest`);
+}
+
+/** A new leader compares only the revisions that it missed. */
+function checkNewLeader(world: World, regions: Regions): void {
+  const { all, watch } = regions;
+  const [one, other] = world.random.fork('leader').sample(all, 2);
+  // The first change of leader brings back checkpoints that a disk lost.
+  one!.changeLeader();
+  settle(world, regions);
+  const before = watch.compared;
+  one!.changeLeader();
+  regions.write(other!, [...other!.replicas.values()][0]!, ['missed']);
+  settle(world, regions);
+  const compared = watch.compared - before;
+  if (compared > regions.links.length)
+    watch.report('cost', `${compared} revisions were compared for one write`);
+}
+
+/** Large attachments in one database and an import into a second one do not hold up the others. */
+function checkFairness(world: World, regions: Regions): void {
+  const { all, watch } = regions;
+  const region = world.random.fork('fairness').pick(all);
+  const [photos, imported, ...others] = [...region.replicas].slice(0, 5);
+  const ids = (length: number) => Array.from({ length }, (_, number) => `new${number}`);
+  regions.write(region, photos![1], ids(40), 60_000);
+  regions.write(region, imported![1], ids(300), 20);
+  wait(world, 200);
+  for (const [at, [, replica]] of others.entries()) regions.write(region, replica, ids(1 + 4 * at));
+  wait(world, 1_000);
+  watch.mustBeEqual('fairness', all, new Map(others).keys());
+}
+
+/** Waits until no reader has work. */
+function settle(world: World, { watch }: Regions): void {
+  const work = () => watch.effects.read + watch.effects.write + watch.effects.save;
+  for (let waitedMs = 0; waitedMs < settleMsMax; waitedMs += calmMs) {
+    const before = work();
+    wait(world, calmMs);
+    if (work() === before) return;
+  }
+  watch.report('liveness', 'the streams do not come to rest');
+}
+
+function wait(world: World, ms: number): void {
+  world.runUntil(world.now() + microsecondsOf(ms));
+}

@@ -1,0 +1,153 @@
+/**
+ * The messages, events and effects of the stream between two leaders; stream-reader.ts has the story. A `database` is always the
+ * identity of one. `Rows` is the driver's form of changes, which the core passes on unread.
+ */
+
+import type { Position } from '../../replication/position.ts';
+
+/** The stretch of a source's list of changed databases that a reader has been told; see changed-databases.ts. */
+export interface StreamPosition {
+  readonly run: string;
+  readonly after: number;
+  readonly through: number;
+}
+
+/** How far the source's feed of one database has been read. */
+export interface Reach {
+  readonly place: number;
+  /** The position token of that place. */
+  readonly sequence: string;
+  /**
+   * The end of the feed at the time of reading. Documents had moved from before `place` up to there. So the place counts only in a
+   * feed that still has this end.
+   */
+  readonly end: Position;
+}
+
+/** The note in a replica that says how much of a source's replica it has. */
+export interface StreamCheckpoint {
+  /** Undefined: nothing has been copied. */
+  readonly reach: Reach | undefined;
+  /** The number of revisions within the reach that could not be copied. */
+  readonly passedOver: number;
+}
+
+/** All changes of one database between two places of its feed. */
+export interface Batch<Rows> {
+  readonly after: number;
+  readonly reach: Reach;
+  readonly rows: Rows;
+  readonly rowCount: number;
+  /** The number of changes between the batch and the end of the feed. */
+  readonly pending: number;
+}
+
+export interface DatabaseNews<Rows> {
+  readonly database: string;
+  /** The end of its feed. */
+  readonly end: Position;
+  /** Its last changes, if they are few. */
+  readonly batch: Batch<Rows> | undefined;
+}
+
+export interface News<Rows> {
+  readonly position: StreamPosition;
+  readonly databases: readonly DatabaseNews<Rows>[];
+  readonly hasMore: boolean;
+  /** False: the batches only name revisions, because the reader probably has them from elsewhere. */
+  readonly hasBodies: boolean;
+}
+
+export interface NewsQuestion {
+  readonly position: StreamPosition | undefined;
+  /** Whether the source may keep the question until it has news. */
+  readonly mayWait: boolean;
+}
+
+export interface BatchQuestion {
+  readonly database: string;
+  readonly since: Reach | undefined;
+  readonly size: 'short' | 'long';
+  /** Whether small revisions should come whole, and not only by name. */
+  readonly wantsBodies: boolean;
+}
+
+/** Numbers of revisions. */
+export interface Tally {
+  readonly checked: number;
+  readonly missing: number;
+  readonly written: number;
+  readonly passedOver: number;
+}
+
+export type StreamTimer = 'ask' | 'save' | 'retry';
+
+export type StreamEvent<Rows> =
+  | { readonly kind: 'start' }
+  | { readonly kind: 'woken'; readonly timer: StreamTimer }
+  | { readonly kind: 'news'; readonly news: News<Rows> }
+  | { readonly kind: 'no_news'; readonly reason: string }
+  /** The replica here was created, deleted, or replaced by another one. */
+  | { readonly kind: 'replaced'; readonly database: string }
+  /** Without a batch: the source does not have the database. */
+  | { readonly kind: 'read'; readonly task: number; readonly batch: Batch<Rows> | undefined }
+  | { readonly kind: 'written'; readonly task: number; readonly tally: Tally }
+  | { readonly kind: 'saved'; readonly task: number }
+  | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
+
+/** The driver answers `ask`, `wake` and each task with exactly one event. */
+export type StreamEffect<Rows> =
+  | { readonly kind: 'ask'; readonly question: NewsQuestion }
+  | { readonly kind: 'wake'; readonly timer: StreamTimer; readonly delayMs: number }
+  | { readonly kind: 'read'; readonly task: number; readonly question: BatchQuestion }
+  /** Compare the rows, fetch revisions that are missing and did not come along, and commit them to the present replica. */
+  | { readonly kind: 'write'; readonly task: number; readonly database: string; readonly batch: Batch<Rows> }
+  | {
+      readonly kind: 'save';
+      readonly task: number;
+      readonly database: string;
+      readonly checkpoint: StreamCheckpoint;
+    }
+  /** The replica has everything up to this sequence of the source. */
+  | { readonly kind: 'reached'; readonly database: string; readonly sequence: string };
+
+/** A batch came along with news, or was read in one of two sizes. */
+export type BatchKind = 'carried' | BatchQuestion['size'];
+
+export interface StreamPace {
+  /** The batches of all databases that may be on their way or in memory. */
+  readonly batchesMax: Readonly<Record<BatchKind, number>>;
+  readonly batchesOfOneMax: number;
+  readonly savesMax: number;
+  /** The pause after news, in which writes gather that then share a message and an fsync. */
+  readonly restMs: number;
+  /** The pause after news without bodies. */
+  readonly longRestMs: number;
+  readonly saveMs: number;
+  readonly retryMs: number;
+}
+
+export const streamPace: StreamPace = {
+  batchesMax: { carried: 256, short: 64, long: 4 },
+  batchesOfOneMax: 3,
+  savesMax: 64,
+  restMs: 10,
+  longRestMs: 50,
+  saveMs: 5_000,
+  retryMs: 1_000,
+};
+
+/** The state of copying one database, for people and for the removal of a node. */
+export interface CopyProgress {
+  /** Sequences of the source: received, committed here, and in the checkpoint. Undefined while the source has not confirmed them. */
+  readonly read: string | undefined;
+  readonly through: string | undefined;
+  readonly saved: string | undefined;
+  /** The changes that are not here yet, at most; undefined while that is not known. */
+  readonly pending: number | undefined;
+  /** How long ago everything was here, or the stream began; 0: everything is here. */
+  readonly lagMs: number;
+  readonly error: string | undefined;
+  /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
+  readonly tally: Tally;
+}

@@ -1,0 +1,336 @@
+/**
+ * The copying end of the stream between two leaders. One question is open at the source, however many databases there are:
+ *
+ *     reader                                      source
+ *     news since my position? ──────────────────► waits until a database changes
+ *     writes 42 to notes      ◄────────────────── notes ends at 42, with the change after 41; photos ends at 9,000
+ *     photos since 200?       ──────────────────►
+ *     writes, reads on        ◄────────────────── a batch: 201 to 700
+ *
+ * The position only says which databases to look at. Each replica has a checkpoint that says how much it has, and that is lost
+ * together with the replica. So a reader without a position hears of all databases once, and a replica without a checkpoint compares
+ * all revisions once.
+ *
+ * 1. A database of which the source has told more than is committed here is at work, waits for its turn, or waits for a retry.
+ * 2. Results of work for a replica never count for the replica that replaced it.
+ * 3. Databases take turns, and each holds only a few batches. The next question for news waits for none of them.
+ * 4. A database without changes causes no effect after its first news.
+ *
+ * Left out: the places of one database (stream-copy.ts), the source's end (changed-databases.ts), and revisions (../stream/).
+ */
+
+import { assert } from '../../errors.ts';
+import { Copy, emptyTally, type HeldBatch } from './stream-copy.ts';
+import type {
+  Batch,
+  BatchKind,
+  CopyProgress,
+  News,
+  Reach,
+  StreamCheckpoint,
+  StreamEffect,
+  StreamEvent,
+  StreamPace,
+  StreamPosition,
+  StreamTimer,
+  Tally,
+} from './stream-model.ts';
+
+export interface StreamReaderOptions {
+  readonly pace: StreamPace;
+  /** The checkpoint in the replica here; undefined: there is no replica. */
+  readonly checkpointOf: (database: string) => StreamCheckpoint | undefined;
+}
+
+type Task<Rows> = { readonly copy: Copy<Rows> } & (
+  | { readonly kind: 'read' | 'write'; readonly holds: BatchKind }
+  | { readonly kind: 'save'; readonly reach: Reach | undefined }
+);
+
+type TaskResult<Rows> = Extract<StreamEvent<Rows>, { readonly task: number }>;
+
+export class StreamReader<Rows> {
+  readonly #options: StreamReaderOptions;
+  readonly #copies = new Map<string, Copy<Rows>>();
+  readonly #tasks = new Map<number, Task<Rows>>();
+  readonly #held: Record<BatchKind, number> = { carried: 0, short: 0, long: 0 };
+  readonly #timers = new Set<StreamTimer>();
+  /** Queues: a set keeps the order in which its members came. */
+  readonly #toRead = new Set<Copy<Rows>>();
+  readonly #toRetry = new Set<Copy<Rows>>();
+  readonly #toSaveLater = new Set<Copy<Rows>>();
+  readonly #toSave = new Set<Copy<Rows>>();
+  #saves = 0;
+  #lastTask = 0;
+  #position: StreamPosition | undefined;
+  /** Why the last question for news failed, and how many failed in a row. */
+  #silence: { readonly reason: string; readonly count: number } | undefined;
+  /** Since when the source may have changes of which it has not told. */
+  #unsureSince: number | undefined;
+  #now: number;
+  #effects: StreamEffect<Rows>[] = [];
+
+  /** @param now milliseconds of a clock that never goes back, as in all methods */
+  constructor(options: StreamReaderOptions, now: number) {
+    this.#options = options;
+    this.#now = now;
+    this.#unsureSince = now;
+  }
+
+  step(event: StreamEvent<Rows>, now: number): readonly StreamEffect<Rows>[] {
+    this.#now = now;
+    this.#effects = [];
+    this.#record(event);
+    this.#beginReads();
+    this.#beginSaves();
+    const { retryMs, saveMs } = this.#options.pace;
+    if (this.#toSaveLater.size > 0) this.#wake('save', saveMs);
+    if (this.#toRetry.size > 0) this.#wake('retry', retryMs);
+    return this.#effects;
+  }
+
+  progress(database: string, now: number): CopyProgress {
+    const copy = this.#copies.get(database);
+    const isSure = this.#unsureSince === undefined;
+    const confirmed = isSure && copy?.isConfirmed === true ? copy : undefined;
+    return {
+      read: confirmed?.received?.sequence,
+      through: confirmed?.committed?.sequence,
+      saved: confirmed?.saved?.sequence,
+      pending: isSure ? (copy?.pending ?? 0) : undefined,
+      lagMs: now - Math.min(this.#unsureSince ?? now, copy?.behindSince ?? now),
+      error: this.#silence?.reason ?? copy?.error,
+      tally: copy?.tally ?? emptyTally,
+    };
+  }
+
+  /** Whether the replica is known to lack something of the source. */
+  lacks(database: string): boolean {
+    const copy = this.#copies.get(database);
+    return copy !== undefined && (copy.isBehind || copy.tally.passedOver > 0);
+  }
+
+  #record(event: StreamEvent<Rows>): void {
+    switch (event.kind) {
+      case 'start':
+        this.#ask();
+        return;
+      case 'woken':
+        this.#woken(event.timer);
+        return;
+      case 'news':
+        this.#hear(event.news);
+        return;
+      case 'no_news':
+        this.#hearNothing(event.reason);
+        return;
+      case 'replaced':
+        this.#replace(event.database);
+        return;
+      default:
+        this.#finish(event);
+    }
+  }
+
+  #ask(): void {
+    const question = { position: this.#position, mayWait: this.#unsureSince === undefined };
+    this.#effects.push({ kind: 'ask', question });
+  }
+
+  #woken(timer: StreamTimer): void {
+    this.#timers.delete(timer);
+    if (timer === 'ask') this.#ask();
+    else if (timer === 'retry') this.#retry(this.#options.pace.batchesMax.short);
+    else {
+      for (const copy of this.#toSaveLater) this.#toSave.add(copy);
+      this.#toSaveLater.clear();
+    }
+  }
+
+  #hear({ databases, hasBodies, hasMore, position }: News<Rows>): void {
+    if (this.#silence !== undefined) this.#retry(this.#toRetry.size);
+    if (position.run !== this.#position?.run) this.#unsureSince ??= this.#now;
+    this.#silence = undefined;
+    this.#position = position;
+    for (const news of databases) {
+      const known = this.#copies.get(news.database);
+      const copy = known ?? this.#open(news.database);
+      if (copy === undefined) continue;
+      copy.hear(news);
+      this.#decide(copy);
+      if (known === undefined && !copy.isBehind) this.#tellReached(copy);
+    }
+    if (!hasMore) this.#unsureSince = undefined;
+    const { longRestMs, restMs } = this.#options.pace;
+    if (hasMore || databases.length === 0) this.#ask();
+    else this.#wake('ask', hasBodies ? restMs : longRestMs);
+  }
+
+  #hearNothing(reason: string): void {
+    const { restMs, retryMs } = this.#options.pace;
+    const count = (this.#silence?.count ?? 0) + 1;
+    this.#silence = { reason, count };
+    this.#unsureSince ??= this.#now;
+    this.#wake('ask', Math.min(retryMs, restMs * count * count));
+  }
+
+  #open(database: string): Copy<Rows> | undefined {
+    const checkpoint = this.#options.checkpointOf(database);
+    if (checkpoint === undefined) return undefined;
+    const copy = new Copy<Rows>(database, checkpoint);
+    this.#copies.set(database, copy);
+    return copy;
+  }
+
+  #replace(database: string): void {
+    const former = this.#copies.get(database);
+    if (former !== undefined) {
+      this.#abandon(former);
+      this.#copies.delete(database);
+      for (const queue of [this.#toRead, this.#toRetry, this.#toSaveLater, this.#toSave])
+        queue.delete(former);
+    }
+    // The source may have told of the database before this replica was here, and does not tell again.
+    const copy = this.#position && this.#open(database);
+    if (copy === undefined) return;
+    copy.mustRead = true;
+    this.#decide(copy);
+  }
+
+  #finish(result: TaskResult<Rows>): void {
+    const task = this.#tasks.get(result.task);
+    assert(task !== undefined, 'a task has one result');
+    this.#tasks.delete(result.task);
+    if (task.kind === 'save') this.#saves -= 1;
+    else this.#held[task.holds] -= 1;
+    const { copy } = task;
+    if (this.#copies.get(copy.database) !== copy) return; // Invariant 2.
+    if (task.kind === 'read') {
+      if (copy.reading !== result.task) return;
+      copy.reading = undefined;
+    }
+    if (result.kind === 'failed') this.#fail(task, result.reason);
+    else if (task.kind === 'save') copy.saved = task.reach;
+    else if (result.kind === 'read') this.#read(copy, result.batch, task.holds);
+    else if (result.kind === 'written') this.#written(copy, result.tally);
+    this.#decide(copy);
+  }
+
+  #read(copy: Copy<Rows>, batch: Batch<Rows> | undefined, kind: BatchKind): void {
+    // A source without the database will tell when it gets one.
+    if (batch === undefined) copy.error = undefined;
+    else this.#receive(copy, { batch, kind });
+  }
+
+  #receive(copy: Copy<Rows>, held: HeldBatch<Rows>): void {
+    this.#held[held.kind] += 1;
+    copy.receive(held);
+    if (copy.batches.length === 1) this.#writeNext(copy);
+  }
+
+  #writeNext(copy: Copy<Rows>): void {
+    const [next] = copy.batches;
+    if (next === undefined) return;
+    const task = this.#begin({ kind: 'write', copy, holds: next.kind });
+    this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
+  }
+
+  #written(copy: Copy<Rows>, tally: Tally): void {
+    copy.commit(tally);
+    if (copy.error !== undefined && !this.#toRetry.has(copy)) {
+      copy.error = undefined;
+      // Many databases fail for one cause, such as a full disk. Few of them try again, until some succeed.
+      this.#retry(2);
+    }
+    if (copy.committed?.place !== 0) this.#toSaveLater.add(copy);
+    this.#tellReached(copy);
+    this.#writeNext(copy);
+  }
+
+  #tellReached({ committed, database, tally }: Copy<Rows>): void {
+    if (committed === undefined || committed.place === 0 || tally.passedOver > 0) return;
+    this.#effects.push({ kind: 'reached', database, sequence: committed.sequence });
+  }
+
+  #fail({ copy, kind }: Task<Rows>, reason: string): void {
+    if (kind === 'write') this.#abandon(copy);
+    copy.error = reason;
+    this.#toRetry.add(copy);
+  }
+
+  /** The task that writes the first batch gives the room of that one back. */
+  #abandon(copy: Copy<Rows>): void {
+    for (const { kind } of copy.batches.slice(1)) this.#held[kind] -= 1;
+    copy.abandon();
+  }
+
+  #retry(count: number): void {
+    let left = count;
+    for (const copy of this.#toRetry) {
+      if (left-- === 0) return;
+      this.#toRetry.delete(copy);
+      this.#decide(copy);
+    }
+  }
+
+  /** Decides what follows for one database (invariant 1). */
+  #decide(copy: Copy<Rows>): void {
+    const { batchesMax, batchesOfOneMax } = this.#options.pace;
+    const hasFailed = this.#toRetry.has(copy);
+    const mayReceive = () =>
+      !hasFailed && copy.reading === undefined && copy.batches.length < batchesOfOneMax;
+    copy.mustRead ||= hasFailed;
+    const batch = copy.takeNews();
+    if (batch !== undefined && mayReceive() && this.#held.carried < batchesMax.carried)
+      this.#receive(copy, { batch, kind: 'carried' });
+    if (copy.mustRead && mayReceive()) this.#toRead.add(copy);
+    else this.#toRead.delete(copy);
+    copy.behindSince = copy.isBehind ? (copy.behindSince ?? this.#unsureSince ?? this.#now) : undefined;
+  }
+
+  #beginReads(): void {
+    const { batchesMax } = this.#options.pace;
+    if (this.#silence !== undefined) return;
+    for (const copy of this.#toRead) {
+      const size = copy.isFarBehind && this.#held.long < batchesMax.long ? 'long' : 'short';
+      if (this.#held[size] >= batchesMax[size]) return;
+      this.#toRead.delete(copy);
+      // A database holds one short batch at most, and asks again when its next batch is written (invariant 3).
+      if (size === 'short' && copy.batches.some(({ kind }) => kind === size)) continue;
+      this.#held[size] += 1;
+      const task = this.#begin({ kind: 'read', copy, holds: size });
+      copy.reading = task;
+      copy.mustRead = false;
+      const { database, received: since, wantsBodies } = copy;
+      this.#effects.push({ kind: 'read', task, question: { database, since, size, wantsBodies } });
+    }
+  }
+
+  #beginSaves(): void {
+    for (const copy of this.#toSave) {
+      if (this.#saves >= this.#options.pace.savesMax) return;
+      this.#toSave.delete(copy);
+      this.#saves += 1;
+      const { committed: reach, database, tally } = copy;
+      const task = this.#begin({ kind: 'save', copy, reach });
+      this.#effects.push({
+        kind: 'save',
+        task,
+        database,
+        checkpoint: { reach, passedOver: tally.passedOver },
+      });
+    }
+  }
+
+  #begin(task: Task<Rows>): number {
+    this.#lastTask += 1;
+    this.#tasks.set(this.#lastTask, task);
+    return this.#lastTask;
+  }
+
+  #wake(timer: StreamTimer, delayMs: number): void {
+    if (this.#timers.has(timer)) return;
+    this.#timers.add(timer);
+    this.#effects.push({ kind: 'wake', timer, delayMs });
+  }
+}

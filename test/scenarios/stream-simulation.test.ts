@@ -1,0 +1,28 @@
+import { describe, expect, it } from 'vitest';
+import { nodesOfSeed } from '../../simulation/run.ts';
+import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
+import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
+import type { Topology } from '../../src/config.ts';
+
+function run(seed: number, topology: Topology, bug?: StreamBug) {
+  return runStream({ seed, nodes: nodesOfSeed(seed), seconds: 3, topology, bug });
+}
+
+const seeds = (length: number) => Array.from({ length }, (_, at) => at + 1);
+
+describe('simulation of the stream between leaders', () => {
+  it.each([...streamProfiles])('keeps every promise under %s', (_profile, topology) => {
+    for (const seed of seeds(6)) expect(run(seed, topology).failure, `seed ${seed}`).toBeUndefined();
+  });
+
+  it('has the same events in the same order when a seed is run again', () => {
+    expect(run(2, 'all').world.trace.fingerprint()).toBe(run(2, 'all').world.trace.fingerprint());
+  });
+
+  it.each(Object.entries(streamBugs))('catches the planted bug %s', (name, { checker, explanation }) => {
+    const isCaught = seeds(30).some((seed) =>
+      run(seed, 'ring', streamBugNamed(name)).failure?.violations.some((found) => found.checker === checker),
+    );
+    expect(isCaught, explanation).toBe(true);
+  });
+});
