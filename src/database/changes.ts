@@ -35,6 +35,8 @@ const matchedPerTurn = 32;
 /** The number of documents that a filter function gets in one call, because each call goes to another thread. */
 const filteredAtOnce = 100;
 const filteredBytesMax = 262_144;
+/** A reader so near the end gets its entries by their keys, because a scan goes to another thread and back. */
+const nearPlacesMax = 64;
 
 export interface ChangesContext extends ReadContext {
   /** The position of the newest committed change. */
@@ -124,7 +126,11 @@ class FeedReader {
     const from = keys.ofNumber(keyKinds.sequence, this.place + 1);
     const range: KeyRange = keys.range(keyKinds.sequence, from, keys.ofNumber(keyKinds.sequence, end + 1));
     if (this.#left > 0 && this.place < end) {
-      for await (const entries of store.scan(range, { reverse: descending, ...this.#scanLimit() })) {
+      const isNear = !descending && end - this.place <= Math.min(nearPlacesMax, this.#left);
+      const chunks = isNear
+        ? [this.#entriesUpTo(end)]
+        : store.scan(range, { reverse: descending, ...this.#scanLimit() });
+      for await (const entries of chunks) {
         const { filter } = this.#query;
         const batches =
           filter?.kind === 'function' ? this.#filtered(entries, filter.passes) : this.#batchesOf(entries);
@@ -141,6 +147,17 @@ class FeedReader {
     // A descending feed cannot be continued, so nothing is pending.
     const pending = descending ? 0 : await pendingAfter(this.#context, this.place);
     yield this.#batch([], pending);
+  }
+
+  #entriesUpTo(end: number): readonly Entry[] {
+    const { keys, store } = this.#context;
+    const entries: Entry[] = [];
+    for (let place = this.place + 1; place <= end; place++) {
+      const key = keys.ofNumber(keyKinds.sequence, place);
+      const value = store.get(key);
+      if (value !== undefined) entries.push({ key, value });
+    }
+    return entries;
   }
 
   /** Without a filter, no more entries are needed than rows. When a row is left out, the next loop reads more. */

@@ -96,14 +96,15 @@ test('an end that a full disk does not take is written back when there is room a
 
 test('documents that a failing disk does not give are followed as soon as it gives them', async () => {
   await write(databases.get('_replicator'), 'copy', { source: 'a', target: 'b' });
-  const { scan } = store;
-  store.scan = () => {
+  const { get, scan } = store;
+  const fail = () => {
     throw failure('disk_failure');
   };
+  Object.assign(store, { get: fail, scan: fail });
   start();
   await until(() => waiting.length > 0);
   expect(replications.documents()).toEqual([]);
-  store.scan = scan;
+  Object.assign(store, { get, scan });
   goOn();
   await until(() => stateWritten() === 'completed');
 });
