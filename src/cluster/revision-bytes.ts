@@ -1,0 +1,98 @@
+/**
+ * One revision on its way between two replicas, as bytes.
+ *
+ *   revision  utf8 id │ u8 flags │ f64 generation │ u32 ids: u8 length, text each (0: 16 bytes of hex) │
+ *             [u32 attachments (JSON)] │ [u16 parents: utf8 each] │ [u48 ms │ u16 counter │ utf8 node] │ u32 body
+ */
+
+import type { WholeRevision } from '../database/whole-documents.ts';
+import { type Revision, revisionOf } from '../document/revision.ts';
+import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
+import { GarbageError } from '../peers/peer-frames.ts';
+
+const flag = { deleted: 1, attachments: 2, whole: 4, parents: 8, stamp: 16 } as const;
+const hexId = /^[0-9a-f]{32}$/;
+
+/** A revision whose size is known, so that a writer can be made for it. */
+export interface PreparedRevision {
+  readonly revision: WholeRevision;
+  readonly ids: readonly string[];
+  readonly attachments: Uint8Array | undefined;
+  readonly bytesMax: number;
+}
+
+/** @param ids the newest ids of its path, or all of them */
+export function prepareRevision(revision: WholeRevision, ids: readonly string[]): PreparedRevision {
+  const { attachments: edits, body, id, parents = [], stamp } = revision;
+  const attachments = edits.length === 0 ? undefined : Buffer.from(JSON.stringify(edits));
+  const idBytes = ids.reduce((sum, each) => sum + 17 + each.length, 0);
+  const parentBytes = parents.reduce((sum, parent) => sum + 2 + 3 * parent.length, 0);
+  const texts = 3 * (id.length + (stamp?.node.length ?? 0)) + idBytes + parentBytes;
+  const bytesMax = 48 + texts + (attachments?.length ?? 0) + body.length;
+  return { revision, ids, attachments, bytesMax };
+}
+
+export function writeRevision(writer: ByteWriter, { revision, ids, attachments }: PreparedRevision): void {
+  const { body, deleted, id, parents, path, stamp } = revision;
+  const isWhole = ids.length === path.ids.length;
+  writer
+    .utf8(id)
+    .u8(
+      (deleted ? flag.deleted : 0) |
+        (attachments === undefined ? 0 : flag.attachments) |
+        (isWhole ? flag.whole : 0) |
+        (parents === undefined ? 0 : flag.parents) |
+        (stamp === undefined ? 0 : flag.stamp),
+    );
+  writer.f64(path.start).u32(ids.length);
+  for (const each of ids) {
+    if (hexId.test(each)) writer.u8(0).hex(each);
+    else writer.u8(each.length).text(each);
+  }
+  if (attachments !== undefined) writer.u32(attachments.length).bytes(attachments);
+  if (parents !== undefined) {
+    writer.u16(parents.length);
+    for (const parent of parents) writer.utf8(parent);
+  }
+  if (stamp !== undefined) writer.u48(stamp.ms).u16(stamp.counter).utf8(stamp.node);
+  writer.u32(body.length).bytes(body);
+}
+
+/** `isWhole`: whether the whole path came. The body is a view of the reader's bytes. @throws GarbageError */
+export function readRevision(reader: ByteReader): { revision: WholeRevision; isWhole: boolean } {
+  const id = reader.utf8();
+  const flags = reader.u8();
+  const start = reader.f64();
+  const ids: string[] = [];
+  for (let left = reader.u32(); left > 0; left--) {
+    const length = reader.u8();
+    ids.push(length === 0 ? reader.hex(16) : reader.text(length));
+  }
+  const first = ids[0];
+  if (first === undefined || start < ids.length) throw new GarbageError('a revision without its path');
+  const attachments = (flags & flag.attachments) === 0 ? [] : readAttachments(reader);
+  const revision: Revision = revisionOf(start, first);
+  const parents = (flags & flag.parents) === 0 ? undefined : readParents(reader);
+  const stamp =
+    (flags & flag.stamp) === 0 ? undefined : { ms: reader.u48(), counter: reader.u16(), node: reader.utf8() };
+  const deleted = (flags & flag.deleted) !== 0;
+  const body = reader.bytes(reader.u32());
+  return {
+    revision: { id, revision, deleted, body, attachments, path: { start, ids }, parents, stamp },
+    isWhole: (flags & flag.whole) !== 0,
+  };
+}
+
+function readParents(reader: ByteReader): readonly Revision[] {
+  return reader.utf8s(reader.u16()) as Revision[];
+}
+
+function readAttachments(reader: ByteReader): WholeRevision['attachments'] {
+  try {
+    return JSON.parse(Buffer.from(reader.bytes(reader.u32())).toString()) as WholeRevision['attachments'];
+  } catch (error) {
+    if (error instanceof SyntaxError)
+      throw new GarbageError('attachments that are no JSON', { cause: error });
+    throw error;
+  }
+}
