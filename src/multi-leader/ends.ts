@@ -1,6 +1,7 @@
 /** Makes the two ends of a replication from its request, and decides where a database of this node takes its writes. */
 
 import type { Databases } from '../database/databases.ts';
+import { instanceOf } from '../database/instance.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { replicationDefault } from '../database/replication-default.ts';
 import type { Digest } from '../document/revision.ts';
@@ -60,6 +61,7 @@ function createEnd(end: EndSpec, { request, context, isTarget }: EndOptions): Re
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
   const pace = { idleMs, connectionsMax, trust: context.trust };
+  const sharedIdentity = linkedIdentity(request, context.databases);
   if (end.kind === 'local') {
     const { databases, functions, led } = context;
     // A link runs on the leader of its region, and ends when another node leads.
@@ -79,6 +81,7 @@ function createEnd(end: EndSpec, { request, context, isTarget }: EndOptions): Re
       identity,
       selection,
       author,
+      sharedIdentity,
       createDatabase,
     });
   }
@@ -93,8 +96,16 @@ function createEnd(end: EndSpec, { request, context, isTarget }: EndOptions): Re
     selection,
     create,
     isPeer: end.identity !== undefined,
+    instance: sharedIdentity && instanceOf(sharedIdentity, context.digest),
     ...pace,
   });
+}
+
+/** The identity of the database that a link between nodes copies. Either node may have an earlier or a later one under its name. */
+function linkedIdentity({ source, target }: ReplicationRequest, databases: Databases): string | undefined {
+  if (source.kind !== 'remote' || source.identity === undefined || target.kind !== 'local') return undefined;
+  const replication = databases.replication(target.name);
+  return 'identity' in replication ? replication.identity : undefined;
 }
 
 function createHere(databases: Databases): (name: string) => Promise<void> {

@@ -36,6 +36,8 @@ export interface HttpEndpointOptions {
   readonly selection: ChangesSelection;
   /** Whether the other server is a node of this cluster, where the database is multi-leader too. */
   readonly isPeer?: boolean;
+  /** The `instance_start_time` that the database must have. Undefined: any database at the address will do. */
+  readonly instance?: string | undefined;
   /** Whether to create the database when it does not exist. */
   readonly create: boolean;
   /** A connection that is silent for this time is closed. Changes feeds send heartbeats three times as often. */
@@ -76,6 +78,13 @@ export class HttpEndpoint implements ReplicationEndpoint {
     if (found.status === 404) throw new EndpointFault('fatal', 'db_not_found', `could not open ${url}`);
     this.#requireSuccess(found, 'opening the database');
     if (!isObject(found.body)) throw new EndpointFault('transient', 'bad_reply', `${url} is not a database`);
+    const { instance = found.body.instance_start_time } = this.#options;
+    if (found.body.instance_start_time !== instance)
+      throw new EndpointFault(
+        'fatal',
+        'db_not_found',
+        `${url} is an earlier or a later database with the same name`,
+      );
     // Only pouchdb-server reports the adapter that stores a database.
     const isPouch = found.body.adapter !== undefined || found.body.backend_adapter !== undefined;
     this.#pusher.takesMultipart = !isPouch;
@@ -183,8 +192,14 @@ export class HttpEndpoint implements ReplicationEndpoint {
     return new Map([...first, ...second]);
   }
 
-  fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
-    return this.#fetcher.fetch(wanted, signal);
+  async *fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
+    const mustBeSame = this.#options.instance !== undefined;
+    // No request can name the instance. A database that has it before and after a request had it in between, too.
+    if (mustBeSame) await this.open(signal);
+    for await (const chunk of this.#fetcher.fetch(wanted, signal)) {
+      if (mustBeSame) await this.open(signal);
+      yield chunk;
+    }
   }
 
   writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {

@@ -65,6 +65,8 @@ export interface LocalEndpointOptions {
    * decided already.
    */
   readonly author: Author | undefined;
+  /** The identity that the database must have. Undefined: any database with the name will do. */
+  readonly sharedIdentity?: string | undefined;
   /** Creates the database when it is missing. Undefined: it must exist. */
   readonly createDatabase: ((name: string) => Promise<void>) | undefined;
 }
@@ -173,13 +175,7 @@ export class LocalEndpoint implements ReplicationEndpoint {
   }
 
   async writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {
-    const target = this.#database();
-    const tally = new WriteTally();
-    const { author } = this.#options;
-    const missing = await insertAll(target, documents, { author, tally, signal, reuse: true });
-    // Attachments that should have been reused were replaced and compacted in the meantime.
-    if (missing.length > 0) await insertAll(target, missing, { author, tally, signal, reuse: false });
-    return tally.report(documents.length);
+    return writeDocuments(this.#database(), documents, { author: this.#options.author, signal });
   }
 
   async ensureFullCommit(): Promise<void> {
@@ -191,8 +187,10 @@ export class LocalEndpoint implements ReplicationEndpoint {
   }
 
   #database(): Database {
-    const { databases, name } = this.#options;
-    if (!databases.has(name)) throw new EndpointFault('fatal', 'db_not_found', `could not open ${name}`);
+    const { databases, name, sharedIdentity } = this.#options;
+    const isHere =
+      sharedIdentity === undefined ? databases.has(name) : databases.nameOf(sharedIdentity) === name;
+    if (!isHere) throw new EndpointFault('fatal', 'db_not_found', `could not open ${name}`);
     return databases.get(name);
   }
 }
@@ -278,6 +276,19 @@ interface Insertion {
   readonly reuse: boolean;
 }
 
+/** Joins revisions into a replica, with the contents of their attachments. */
+export async function writeDocuments(
+  target: Database,
+  documents: readonly TransferDocument[],
+  { author, signal }: Pick<Insertion, 'author' | 'signal'>,
+): Promise<WriteReport> {
+  const tally = new WriteTally();
+  const missing = await insertAll(target, documents, { author, tally, signal, reuse: true });
+  // Attachments that should have been reused were replaced and compacted in the meantime.
+  if (missing.length > 0) await insertAll(target, missing, { author, tally, signal, reuse: false });
+  return tally.report(documents.length);
+}
+
 /** Returns the documents whose attachments could not be reused. */
 async function insertAll(
   target: Database,
@@ -289,6 +300,10 @@ async function insertAll(
   const reading = new SideBySide(readTogetherBytes);
   try {
     for (const [place, document] of documents.entries()) {
+      if (document.attachments.length === 0) {
+        found[place] = revisionOf(document, [], author);
+        continue;
+      }
       await reading.begin(attachedBytes(document), async () => {
         found[place] = await toRevision(target, document, insertion);
       });
@@ -296,7 +311,7 @@ async function insertAll(
   } finally {
     await reading.allDone();
   }
-  const revisions = found.flatMap((revision) => (revision === undefined ? [] : [{ ...revision, author }]));
+  const revisions = found.filter((revision) => revision !== undefined);
   if (revisions.length === 0) return [];
   const missing: TransferDocument[] = [];
   for (const outcome of await target.insert(revisions)) {
@@ -325,19 +340,24 @@ async function toRevision(
   document: TransferDocument,
   insertion: Insertion,
 ): Promise<ReplicatedRevision | undefined> {
-  const { id, revision, path, deleted, body, parents, stamp } = document;
-  const plain = { id, revision, path, deleted, body, parents, stamp };
-  if (document.attachments.length === 0) return { ...plain, attachments: [] };
   try {
     const attachments = await insertion.tally.unlessUnreadable(document, () =>
       storeAttachments(target, document, insertion),
     );
-    return attachments && { ...plain, attachments };
+    return attachments && revisionOf(document, attachments, insertion.author);
   } catch (error) {
     if (!(error instanceof TercetError && error.code === 'too_large')) throw error;
     insertion.tally.refuse(document, error.message);
     return undefined;
   }
+}
+
+function revisionOf(
+  { body, deleted, id, parents, path, revision, stamp }: TransferDocument,
+  attachments: readonly AttachmentEdit[],
+  author: Author | undefined,
+): ReplicatedRevision {
+  return { id, revision, path, deleted, body, parents, stamp, attachments, author };
 }
 
 /**

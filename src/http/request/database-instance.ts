@@ -5,16 +5,13 @@
  */
 
 import type { Database } from '../../database/database.ts';
+import { instanceOf } from '../../database/instance.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-
-/** As many hexadecimal digits as a JavaScript number holds exactly. */
-const hexDigits = 12;
 
 export function instanceStartTime({ services }: Exchange, { incarnation, name }: Database): string {
   const replication = services.databases.replication(name);
   // Where each replica counts its changes by itself, incarnations differ between nodes, so the identity is used.
   const identity = 'identity' in replication ? replication.identity : incarnation;
-  const digest = digest128(Buffer.from(identity));
-  return String(Number.parseInt(digest.slice(0, hexDigits), 16));
+  return instanceOf(identity, digest128);
 }
