@@ -34,12 +34,10 @@ import { diskOf, nodeIdOf } from './log/group/node-id.ts';
 import { ReplicatedLog } from './log/replicated-log.ts';
 import { ledDatabases } from './multi-leader/ends.ts';
 import { MultiLeader } from './multi-leader/multi-leader.ts';
-import { pulledFrom } from './multi-leader/peer-links.ts';
 import { MovingIn } from './multi-leader/regions/moving-in.ts';
 import { Region } from './multi-leader/regions/region.ts';
 import { createReplications } from './multi-leader/replications.ts';
 import { PeersOfClients } from './multi-leader/roaming-clients.ts';
-import { SecondLooks } from './multi-leader/second-look.ts';
 import { Certificates } from './runtime/certificates.ts';
 import { digest128 } from './runtime/digest.ts';
 import { Parts } from './runtime/parts.ts';
@@ -167,16 +165,16 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   const onRefused = (passedOver: object) => log.warn(passedOver, 'a replication passes over a document');
   const replications = parts.add(createReplications({ ...base, nodeName: name, led, onRefused }));
   const { createEnds, scheduler } = replications;
-  const secondLooks = new SecondLooks(scheduler);
+  const links = linkToPeers({ ...base, region, replications, onRefused });
   const departures = new NodeDepartures({
     ...base,
     leaderless,
     members,
     applied: () => cluster.status().applied,
     region: () => region.ofNode(),
-    copiedFrom: (peer) => pulledFrom(scheduler, region.sourceOf(peer)),
+    copiedFrom: links.copiedFrom,
     wantLink: (peer) => region.wantLink(peer),
-    lookAgain: (peer, database) => secondLooks.look(region.sourceOf(peer), database),
+    lookAgain: links.lookAgain,
   });
   const copyAll = async () => [...(await departures.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeader({ peers, isInTouch, createEnds, copyAll });
@@ -247,7 +245,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   };
   parts.add({ start, close: app.close });
   parts.add(transport);
-  parts.add(linkToPeers({ ...base, region, scheduler }));
+  parts.add(links);
   parts.add(new MovingIn({ ...base, scheduler }));
 
   // A node that closes first stores its open pages, while there is a leader. Then it hands over, and answers its last requests.

@@ -10,7 +10,7 @@
  *     how far? ────────────────────────────────────────────────────►  calendar: 250,010      n1 is removed
  *
  * A copy passes over documents that cannot be read there or written here. The nodes then compare everything once more, and the
- * removal waits while documents are missing: see multi-leader/second-look.ts.
+ * removal waits while documents are missing: see multi-leader/links/second-look.ts.
  *
  * The nodes of a region have equal replicas of multi-leader databases. Only the last one of them has anything to copy, and its leader
  * answers for all of them how far the region has copied others.

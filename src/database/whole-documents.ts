@@ -129,7 +129,7 @@ function wholeRevisionInTurn(turn: Turn, head: Head, revision: Revision): WholeR
   return { id: head.id, revision, deleted, body, attachments, path, parents, stamp };
 }
 
-function wholeRevision(document: DocumentRevision): WholeRevision {
+export function wholeRevision(document: DocumentRevision): WholeRevision {
   const { body, deleted, id, parents, revision, stamp } = document;
   const attachments = document.attachments.map(stored);
   const path = document.path ?? { start: generationOf(revision), ids: [digestOf(revision)] };

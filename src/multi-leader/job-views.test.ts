@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { replicationFigures } from './job-views.ts';
-import { pullFrom } from './peer-links.ts';
+import { pullFrom } from './linked-peer.ts';
 import type { ScheduledJob } from './scheduler.ts';
 
 /** A link that has read everything but `pending` changes; undefined: its peer cannot be asked. */

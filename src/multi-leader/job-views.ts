@@ -7,6 +7,7 @@ import type { LinkFigures, ReplicationFigures } from '../services/services.ts';
 import { changesLacking, lagMs } from './core/replicator.ts';
 import { runOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
+import type { CopyProgress } from './core/stream-model.ts';
 import type { EndSpec } from './replication-request.ts';
 import type { JobEvent, ScheduledJob } from './scheduler.ts';
 
@@ -14,6 +15,19 @@ import type { JobEvent, ScheduledJob } from './scheduler.ts';
 export interface ShownNode {
   readonly name: string;
 }
+
+type Listed = Pick<
+  ScheduledJob,
+  'addedAt' | 'id' | 'origin' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'
+>;
+
+/** One database of the stream from a peer. Clients see it as a replication of its own. */
+export interface StreamedDatabase extends Listed {
+  readonly origin: { readonly kind: 'peer'; readonly name: string };
+  readonly progress: CopyProgress;
+}
+
+type Shown = ScheduledJob | StreamedDatabase;
 
 /** Formats milliseconds since 1970 as CouchDB's scheduler does: `2017-04-29T05:01:37Z`. */
 export function isoSeconds(wallMs: number): string {
@@ -26,7 +40,7 @@ export function shownEnd(end: EndSpec): string {
 }
 
 /** One row of /_scheduler/jobs. */
-export function jobView(job: ScheduledJob, node: ShownNode): object {
+export function jobView(job: Shown, node: ShownNode): object {
   return {
     database: job.origin.kind === 'document' ? '_replicator' : null,
     id: job.id,
@@ -36,8 +50,8 @@ export function jobView(job: ScheduledJob, node: ShownNode): object {
     user: null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,
     ...(job.origin.kind === 'peer' ? { peer: job.origin.name } : {}),
-    info: infoOf(job),
-    history: job.events.map(eventView),
+    info: 'progress' in job ? streamedInfo(job) : infoOf(job),
+    history: ('progress' in job ? streamedEvents(job) : job.events).map(eventView),
     node: node.name,
     start_time: isoSeconds(job.addedAt),
   };
@@ -57,7 +71,7 @@ export function infoOf(job: ScheduledJob): object {
 }
 
 /** The last documents that `doc_write_failures` counts; left out when there are none. */
-function refusalsView({ refusals }: ScheduledJob): object {
+function refusalsView({ refusals }: Listed): object {
   if (refusals.length === 0) return {};
   return { refused_docs: refusals.map(({ id, revision, reason }) => ({ id, rev: revision, reason })) };
 }
@@ -84,9 +98,39 @@ function statisticsView(state: ReplicatorState): object {
   };
 }
 
+function streamedInfo(streamed: StreamedDatabase): object {
+  const { error } = streamed.progress;
+  return error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
+}
+
+function streamedCounters({ progress: { pending, read, saved, tally, through } }: StreamedDatabase): object {
+  return {
+    revisions_checked: tally.checked,
+    missing_revisions_found: tally.missing,
+    docs_read: tally.missing,
+    docs_written: tally.written,
+    doc_write_failures: tally.passedOver,
+    changes_pending: pending ?? null,
+    checkpointed_source_seq: saved ?? null,
+    source_seq: read ?? null,
+    through_seq: through ?? null,
+  };
+}
+
+function streamedEvents({
+  addedAt,
+  progress: { error },
+  startedAt,
+  updatedAt,
+}: StreamedDatabase): readonly JobEvent[] {
+  const crashed = error === undefined ? [] : [{ kind: 'crashed', at: updatedAt, reason: error } as const];
+  return [...crashed, { kind: 'started', at: startedAt }, { kind: 'added', at: addedAt }];
+}
+
 /** One row of /_active_tasks; undefined when the job does not run. */
-export function taskView(job: ScheduledJob, node: ShownNode) {
-  if (job.job === undefined) return undefined;
+export function taskView(job: Shown, node: ShownNode) {
+  const counted = 'progress' in job ? streamedCounters(job) : job.job && counters(job.job.state);
+  if (counted === undefined) return undefined;
   return {
     type: 'replication',
     node: node.name,
@@ -99,7 +143,7 @@ export function taskView(job: ScheduledJob, node: ShownNode) {
     user: null,
     continuous: job.request.continuous,
     checkpoint_interval: job.request.checkpointIntervalMs,
-    ...counters(job.job.state),
+    ...counted,
     started_on: Math.floor(job.startedAt / 1000),
     updated_on: Math.floor(job.updatedAt / 1000),
   } as const;
@@ -110,15 +154,21 @@ function eventView({ kind, at, reason }: JobEvent): object {
 }
 
 /** CouchDB shows an Erlang process here. Clients only check whether there is one. */
-function pidOf(job: ScheduledJob): string | null {
-  return job.job === undefined ? null : `<${process.pid}.${job.startedAt % 1_000_000}.0>`;
+function pidOf(job: Shown): string | null {
+  return 'job' in job && job.job === undefined ? null : `<${process.pid}.${job.startedAt % 1_000_000}.0>`;
 }
 
 /** The metrics of replications. */
-export function replicationFigures(jobs: readonly ScheduledJob[], now: number): ReplicationFigures {
+export function replicationFigures(jobs: readonly Shown[], now: number): ReplicationFigures {
   const states = { pending: 0, running: 0, crashing: 0 };
   const links: LinkFigures[] = [];
   for (const scheduled of jobs) {
+    if ('progress' in scheduled) {
+      const { error, lagMs: lag, pending } = scheduled.progress;
+      const database = shownEnd(scheduled.request.target);
+      links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lag), error });
+      continue;
+    }
     const { addedAt, job, lastFault, origin, request } = scheduled;
     const state = documentStateOf(scheduled);
     const run = job && runOf(job.state);

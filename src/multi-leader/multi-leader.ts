@@ -4,8 +4,8 @@ import type { Database } from '../database/database.ts';
 import type { CopySource } from '../database/mending.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { classify, type WantedRevisions } from './endpoint.ts';
+import { pullFrom } from './linked-peer.ts';
 import { copiesFromPeers, type PeerCopiesOptions } from './peer-copies.ts';
-import { pullFrom } from './peer-links.ts';
 
 /** The longest time for fetching the revisions of one request. */
 const fetchMsMax = 10_000;

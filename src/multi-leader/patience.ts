@@ -14,8 +14,8 @@ const triesMax = 4;
 
 /** The two ends of a batch, and the pauses between tries. */
 export interface Patience {
-  readonly source: ReplicationEndpoint;
-  readonly target: ReplicationEndpoint;
+  readonly source: Pick<ReplicationEndpoint, 'fetchDocuments'>;
+  readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;
   readonly clock: Clock;
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
   /** Called for every revision that is skipped. */

@@ -14,7 +14,7 @@ import {
   type TransferDocument,
 } from './endpoint.ts';
 import type { Ends } from './ends.ts';
-import { type LinkedPeer, pullFrom } from './peer-links.ts';
+import { type LinkedPeer, pullFrom } from './linked-peer.ts';
 import type { ReplicationRequest } from './replication-request.ts';
 
 /** The longest time for the documents of one peer. */

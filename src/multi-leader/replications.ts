@@ -5,7 +5,7 @@ import type { ActiveTask, Principal, Replications } from '../services/services.t
 import type { Refusal } from './endpoint.ts';
 import { createEnds, type Ends } from './ends.ts';
 import type { JobEnd } from './job.ts';
-import { jobView, replicationFigures, shownEnd, taskView } from './job-views.ts';
+import { jobView, replicationFigures, type StreamedDatabase, shownEnd, taskView } from './job-views.ts';
 import { parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import { ReplicatorDocuments } from './replicator-documents.ts';
 import { Scheduler, type SchedulerOptions } from './scheduler.ts';
@@ -24,9 +24,12 @@ export interface ReplicationsOptions
   readonly onRefused: (passedOver: Refusal & { readonly source: string; readonly target: string }) => void;
 }
 
+type Streamed = () => readonly StreamedDatabase[];
+
 export interface NodeReplications extends Replications {
-  /** {@link startPeerLinks} needs it. */
   readonly scheduler: Scheduler;
+  /** Shows the databases of the streams between leaders beside the jobs of the scheduler. */
+  showStreams(streamed: Streamed): void;
   /** Makes the ends of a replication for other code to drive. @throws TercetError */
   readonly createEnds: (request: ReplicationRequest) => Ends;
   /** Stops all replications. They resume from their checkpoints at the next start. */
@@ -51,18 +54,22 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
       }),
   });
   const documents = new ReplicatorDocuments({ databases, scheduler, clock, node, onDefect });
+  let streamed: Streamed = () => [];
+  const shown = () => [...scheduler.jobs(), ...streamed()];
   return {
     scheduler,
+    showStreams: (list) => {
+      streamed = list;
+    },
     createEnds: (request) => createEnds(request, { ...options, localIdentity }),
-    replicate: (request, principal) => replicate(scheduler, request, principal),
-    jobs: () => scheduler.jobs().map((job) => jobView(job, node)),
+    replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
+    jobs: () => shown().map((job) => jobView(job, node)),
     documents: () => documents.views(),
     activeTasks: () =>
-      scheduler
-        .jobs()
+      shown()
         .map((job): ActiveTask | undefined => taskView(job, node))
         .filter((task) => task !== undefined),
-    figures: () => replicationFigures(scheduler.jobs(), clock.now()),
+    figures: () => replicationFigures(shown(), clock.now()),
     close: async () => {
       await documents.close();
       await scheduler.close();
@@ -75,6 +82,7 @@ type ReplicateAnswer = { readonly status: 200 | 202; readonly body: object };
 /** Only a server admin may request a replication: it reaches every server that the node reaches, and writes as an admin. */
 async function replicate(
   scheduler: Scheduler,
+  streamed: Streamed,
   value: unknown,
   principal: Principal,
 ): Promise<ReplicateAnswer> {
@@ -83,7 +91,7 @@ async function replicate(
     throw failure('forbidden', 'You are not a server admin.');
   }
   if (isObject(value) && value.cancel !== undefined && value.cancel !== false)
-    return cancel(scheduler, value);
+    return cancel(scheduler, streamed, value);
   const request = parseReplicationRequest(value);
   const id = scheduler.jobIdOf(request);
   const answer = { status: 202, body: { ok: true, _local_id: id } } as const;
@@ -110,12 +118,13 @@ async function replicate(
 
 async function cancel(
   scheduler: Scheduler,
+  streamed: Streamed,
   value: Readonly<Record<string, unknown>>,
 ): Promise<ReplicateAnswer> {
   if (value.cancel !== true) throw failure('bad_request', '`cancel` must be true or false.');
   const named = value.replication_id ?? value._local_id ?? value.id;
   const id = typeof named === 'string' ? named : scheduler.jobIdOf(parseReplicationRequest(value));
-  const job = scheduler.find(id);
+  const job = scheduler.find(id) ?? streamed().find((each) => each.id === id);
   if (job === undefined) throw failure('not_found', 'There is no such replication.');
   if (job.origin.kind === 'document') {
     throw failure(

@@ -25,8 +25,8 @@ import type { RoamingClients } from '../services/services.ts';
 import type { Strategies } from '../services/strategy.ts';
 import { isLogged } from '../strategies.ts';
 import type { WantedRevisions } from './endpoint.ts';
+import type { LinkedPeer } from './linked-peer.ts';
 import { missingHere } from './multi-leader.ts';
-import type { LinkedPeer } from './peer-links.ts';
 
 /** Longer than any healthy node of a region needs, and short enough for a client that waits. */
 const answerMsMax = 500;

@@ -82,6 +82,18 @@ const backOffOf = {
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
 const requestFailuresMax = 4;
 
+/** The skipped revisions of one replication. */
+export type Refusals = Pick<MutableJob, 'refusals' | 'refusalsTold'>;
+
+/** Records a skipped revision, and returns whether the log should name it. A repeated attempt may report the same one again. */
+export function noteRefusal(noted: Refusals, refusal: Refusal): boolean {
+  const isSame = ({ id, revision }: Refusal) => id === refusal.id && revision === refusal.revision;
+  if (noted.refusals.some(isSame)) return false;
+  noted.refusals = [refusal, ...noted.refusals].slice(0, refusalsShownMax);
+  noted.refusalsTold += 1;
+  return noted.refusalsTold <= refusalsToldMax;
+}
+
 export class Scheduler {
   readonly #options: SchedulerOptions;
   readonly #jobs = new Map<string, MutableJob>();
@@ -100,10 +112,14 @@ export class Scheduler {
     return this.#jobs.get(id);
   }
 
+  replicationIdOf(request: ReplicationRequest): string {
+    return replicationIdOf(request, this.#options);
+  }
+
   /** The id of the job for a request. Equal requests have equal ids. */
   jobIdOf(request: ReplicationRequest): string {
     const suffix = `${request.continuous ? '+continuous' : ''}${request.createTarget ? '+create_target' : ''}`;
-    return replicationIdOf(request, this.#options) + suffix;
+    return this.replicationIdOf(request) + suffix;
   }
 
   /**
@@ -221,7 +237,9 @@ export class Scheduler {
         job.lastFault = fault;
         this.#note(job, 'crashed', fault.reason);
       },
-      onRefused: (refusal) => this.#refused(job, refusal),
+      onRefused: (refusal) => {
+        if (noteRefusal(job, refusal)) this.#options.onRefused(job, refusal);
+      },
       ...(origin.kind === 'peer' && { onReached: (sequence) => this.#caughtUp(request, sequence) }),
     });
     job.job = running;
@@ -274,15 +292,6 @@ export class Scheduler {
       job.state = 'pending';
       this.#evaluate();
     });
-  }
-
-  /** Records a skipped revision. A repeated attempt may report the same one again. */
-  #refused(job: MutableJob, refusal: Refusal): void {
-    const isSame = ({ id, revision }: Refusal) => id === refusal.id && revision === refusal.revision;
-    if (job.refusals.some(isSame)) return;
-    job.refusals = [refusal, ...job.refusals].slice(0, refusalsShownMax);
-    job.refusalsTold += 1;
-    if (job.refusalsTold <= refusalsToldMax) this.#options.onRefused(job, refusal);
   }
 
   #note(job: MutableJob, kind: JobEvent['kind'], reason?: string): void {

@@ -68,4 +68,13 @@ export const messages = {
 
   /** Keystrokes and cursors in a document that people edit live at several nodes. */
   liveEditing: { kind: 72, form: 'request', by: 'collaborate/pages.ts' },
+
+  /** A leader asks another one which multi-leader databases have changed. The answer waits until some have. */
+  streamNews: { kind: 80, form: 'request', by: 'multi-leader/stream/source.ts' },
+  /** A question for the next changes of one of these databases. */
+  streamBatch: { kind: 81, form: 'request', by: 'multi-leader/stream/source.ts' },
+  /** A question for revisions that did not come along with their changes. */
+  streamRevisions: { kind: 82, form: 'request', by: 'multi-leader/stream/source.ts' },
+  /** A question for a piece of an attachment's content. */
+  streamContent: { kind: 83, form: 'request', by: 'multi-leader/stream/source.ts' },
 } as const satisfies Record<string, Message>;

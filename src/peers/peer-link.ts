@@ -291,3 +291,8 @@ export class PeerLink {
     this.#options.onState(state);
   }
 }
+
+/** Whether the peer does not know this kind of request. A node also refuses requests for which it is too busy. */
+export function isOfEarlierRelease({ kind, message }: PeerRequestError): boolean {
+  return kind === 'refused' && message.includes('does not know requests of kind');
+}

@@ -1,31 +1,44 @@
-/** Lets a node copy multi-leader databases from the peers that its region chooses, also from those that come later. */
+/** Lets a node copy multi-leader databases from the peers that its region chooses, and lets them copy from it. */
 
 import type { Addresses } from '../cluster/addresses.ts';
-import type { PeerLinksOptions } from '../multi-leader/peer-links.ts';
-import { startPeerLinks } from '../multi-leader/peer-links.ts';
+import type { Databases } from '../database/databases.ts';
+import { CopiedDatabases } from '../multi-leader/copied-databases.ts';
+import { PeerLinks, type PeerLinksContext } from '../multi-leader/links/peer-links.ts';
+import { SecondLooks } from '../multi-leader/links/second-look.ts';
 import type { Region } from '../multi-leader/regions/region.ts';
-import type { Part } from '../runtime/parts.ts';
+import type { NodeReplications } from '../multi-leader/replications.ts';
+import { StreamSource, type StreamSourceContext } from '../multi-leader/stream/source.ts';
 
-interface LinksContext extends PeerLinksOptions {
+interface LinksContext
+  extends Omit<PeerLinksContext, 'copied' | 'others' | 'scheduler'>,
+    Pick<StreamSourceContext, 'inbox' | 'random'> {
   readonly addresses: Addresses;
+  readonly databases: Databases;
   readonly region: Region;
+  readonly replications: NodeReplications;
 }
 
-export function linkToPeers(context: LinksContext): Part {
-  const { addresses, onDefect, region } = context;
-  const links = startPeerLinks(context);
-  let followed = '';
-  const follow = (): void => {
-    const { into, peers } = region.sources();
-    const wanted = JSON.stringify([into, peers]);
-    if (wanted === followed) return;
-    followed = wanted;
-    links.follow(peers, into).catch(onDefect);
+/** Returns a part, which also answers how far this node has copied another one. */
+export function linkToPeers(context: LinksContext) {
+  const { addresses, databases, region, replications } = context;
+  const { scheduler } = replications;
+  const copied = new CopiedDatabases(databases);
+  const source = new StreamSource({ ...context, copied, isCurrent: () => region.isCurrent });
+  const links = new PeerLinks({ ...context, copied, scheduler, others: () => region.others() });
+  const secondLooks = new SecondLooks(scheduler, (name, database) => links.passingOver(name, database));
+  replications.showStreams(() => links.streamed());
+  const follow = () => links.follow(region.sources());
+  return {
+    copiedFrom: (peer: string) => links.pulledFrom(region.sourceOf(peer)),
+    lookAgain: (peer: string, database: string) => secondLooks.look(region.sourceOf(peer), database),
+    start: () => {
+      follow();
+      addresses.onChange(follow);
+      region.onChange(follow);
+    },
+    close: () => {
+      links.close();
+      source.close();
+    },
   };
-  const start = () => {
-    follow();
-    addresses.onChange(follow);
-    region.onChange(follow);
-  };
-  return { start, close: links.close };
 }

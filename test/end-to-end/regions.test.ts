@@ -168,16 +168,12 @@ test('a leader that dies is followed by another one, which copies from and to ot
     const answer = await fetch(`${node.url}/ledger/_bulk_docs`, { method: 'POST', headers, body });
     expect(answer.status).toBe(201);
   };
-  const storedAt = Date.now();
   await Promise.all([store(seoul[0]!, 'seoul'), store(oregon[0]!, 'oregon')]);
   const last = ['seoul-599', 'oregon-599'];
   for (const { url } of cluster.nodes)
     for (const id of last) await untilStatus(200, 'GET', `${url}/ledger/${id}`);
   // A link writes its checkpoint some seconds after a batch.
-  await waitUntil('all links from and to the region have a checkpoint', async () => {
-    const newest = (await historiesAt(seoul[0]!)).map(([session]) => session!);
-    return newest.length === linksOfSeoul && newest.every(({ end_time }) => isSince(storedAt, end_time));
-  });
+  await untilSaved(cluster.nodes);
 
   const dead = await leaderOf(seoul);
   const killedAt = Date.now();
@@ -188,40 +184,34 @@ test('a leader that dies is followed by another one, which copies from and to ot
   for (const node of cluster.nodes.filter((one) => one !== dead))
     for (const id of ['after-the-leader', 'meanwhile'])
       await untilStatus(200, 'GET', `${node.url}/ledger/${id}`);
-  const again = await waitUntil('the new links have a checkpoint', async () => {
-    const sessions = (await historiesAt(next)).flat();
-    const begun = sessions.filter(({ start_time }) => isSince(killedAt, start_time));
-    return begun.length > 0 && begun;
-  });
+  const links = await untilSaved(cluster.nodes.filter((one) => one !== dead));
   await dead.start();
-  expect(again.filter(({ start_last_seq }) => /^0$/.test(start_last_seq))).toEqual([]);
-  // Each link may bring the two documents that came meanwhile.
-  expect(again.reduce((sum, { docs_written }) => sum + docs_written, 0)).toBeLessThanOrEqual(
-    2 * linksOfSeoul,
-  );
+  const begun = links.filter(({ started_on }) => started_on >= Math.floor(killedAt / 1_000));
+  expect(begun.length).toBeGreaterThanOrEqual(2);
+  // Each link compares the two documents that came meanwhile, and none of those before.
+  for (const { revisions_checked } of begun) expect(revisions_checked).toBeLessThanOrEqual(2);
   await untilEqual(cluster.nodes, []);
 }, 120_000);
 
-/** Two other regions copy from this one, and it copies from both. */
-const linksOfSeoul = 4;
-
-interface Session {
-  readonly start_time: string;
-  readonly end_time: string;
-  readonly start_last_seq: string;
-  readonly docs_written: number;
+interface LinkTask {
+  readonly source: string;
+  readonly target: string;
+  readonly started_on: number;
+  readonly revisions_checked: number;
+  readonly checkpointed_source_seq: string | null;
 }
 
-/** The sessions of each replication from and to this region, newest first, as its checkpoint names them. */
-async function historiesAt(node: TestNode): Promise<readonly (readonly Session[])[]> {
-  const { json } = await untilStatus(200, 'GET', `${node.url}/ledger/_local_docs?include_docs=true`);
-  const rows = json.rows as readonly { readonly doc: { readonly history?: readonly Session[] } }[];
-  return rows.flatMap(({ doc: { history } }) => (history === undefined ? [] : [history]));
-}
-
-/** Checkpoints tell whole seconds. */
-function isSince(then: number, told: string): boolean {
-  return Date.parse(told) >= Math.floor(then / 1000) * 1000;
+/** Waits until each of the three regions has a checkpoint at the end of the ledgers of the two others. */
+function untilSaved(nodes: readonly TestNode[]): Promise<readonly LinkTask[]> {
+  const placeOf = (sequence: unknown) => Number.parseInt(String(sequence), 10);
+  const isSaved = async ({ checkpointed_source_seq, source }: LinkTask) =>
+    placeOf(checkpointed_source_seq) === placeOf((await ask('GET', source))?.json.update_seq);
+  return waitUntil('all links have a checkpoint', async () => {
+    const answers = await Promise.all(nodes.map(({ url }) => ask('GET', `${url}/_active_tasks`)));
+    const tasks = answers.flatMap((answer) => (answer?.json ?? []) as readonly LinkTask[]);
+    const links = tasks.filter(({ target }) => target === 'ledger');
+    return links.length === 6 && (await Promise.all(links.map(isSaved))).every(Boolean) && links;
+  });
 }
 
 test('a phone goes on at another node of the region, where it does not begin again', async () => {

@@ -62,6 +62,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/writes',
   ],
   cluster: [
+    'document',
     'replication',
     'leaderless/core',
     'runtime',
@@ -137,17 +138,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/server',
   ],
   indexes: ['document', 'runtime', 'store', 'database', 'services', 'functions', 'query'],
-  leaderless: [
-    'document',
-    'replication',
-    'leaderless/core',
-    'runtime',
-    'store',
-    'database',
-    'services',
-    'peers',
-  ],
-  'multi-leader/core': ['document'],
+  leaderless: ['document', 'leaderless/core', 'runtime', 'store', 'database', 'services', 'peers', 'cluster'],
+  'multi-leader/core': ['document', 'replication'],
   'multi-leader': [
     'document',
     'replication',
@@ -194,6 +186,18 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'cluster',
     'single-leader/recovery',
   ],
+  'multi-leader/stream': [
+    'document',
+    'replication',
+    'runtime',
+    'store',
+    'database',
+    'peers',
+    'cluster',
+    'multi-leader/core',
+    'multi-leader',
+  ],
+  'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
 };
 
 /** The same inputs must give the same outputs here, in the simulator and in the browser. */

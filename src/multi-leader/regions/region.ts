@@ -29,7 +29,7 @@ import type {
   RegionServices,
 } from '../../services/services.ts';
 import { decideRegion, givesWay, type KnownGroup, type RegionStanding } from '../core/regions.ts';
-import type { LinkedPeer } from '../peer-links.ts';
+import type { LinkedPeer } from '../linked-peer.ts';
 import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
 import { type OwnRegion, RegionLinks } from './region-links.ts';
 import { type RegionRecord, readRegion, regionOperation } from './region-record.ts';
@@ -171,6 +171,11 @@ export class Region implements RegionServices {
 
   get #isPulling(): boolean {
     return this.id() === undefined || this.#membership?.group.standing().leaderReady === true;
+  }
+
+  /** False while this node has the replicas of a region, and knows no leader that would bring it their changes. */
+  get isCurrent(): boolean {
+    return this.#membership?.group.standing().leader !== undefined || this.id() === undefined;
   }
 
   topology(): ReturnType<RegionServices['topology']> {

@@ -1,23 +1,15 @@
 import { expect, test } from 'vitest';
-import type { Refusal } from './endpoint.ts';
-import type { JobEnd } from './job.ts';
-import type { ScheduledJob } from './scheduler.ts';
+import type { Refusal } from '../endpoint.ts';
+import type { JobEnd } from '../job.ts';
+import { pullFrom } from '../linked-peer.ts';
+import type { ScheduledJob } from '../scheduler.ts';
 import { SecondLooks } from './second-look.ts';
 
 /** A link that has skipped some revisions, and the replications that are started beside it. */
 function scheduled() {
   const begun: { readonly refusals: Refusal[]; readonly end: (outcome: JobEnd['outcome']) => void }[] = [];
-  const link = { passedOver: 0 };
+  const link = { passedOver: 0, request: pullFrom({ name: 'n1', url: 'http://n1' }, 'calendar') };
   const scheduler: ConstructorParameters<typeof SecondLooks>[0] = {
-    jobs: () => [
-      {
-        origin: { kind: 'peer', name: 'n1' },
-        request: { target: { kind: 'local', name: 'calendar' } },
-        job: {
-          state: { statistics: { documentWriteFailures: link.passedOver }, phase: { kind: 'idle' } },
-        },
-      } as unknown as ScheduledJob,
-    ],
     add: (request, _origin, onEnd) => {
       expect(request).toMatchObject({ continuous: false, useCheckpoints: false });
       const refusals: Refusal[] = [];
@@ -29,7 +21,7 @@ function scheduled() {
       return { refusals } as unknown as ScheduledJob;
     },
   };
-  return { begun, link, looks: new SecondLooks(scheduler) };
+  return { begun, link, looks: new SecondLooks(scheduler, () => (link.passedOver > 0 ? link : undefined)) };
 }
 
 test('nothing is looked for where nothing was passed over, and nothing twice that was found', () => {

@@ -7,10 +7,10 @@
  * would be lost with the peer.
  */
 
-import { runOf } from './core/replicator-attempt.ts';
-import { type JobEnd, passedOverBy } from './job.ts';
-import type { ReplicationRequest } from './replication-request.ts';
-import type { ScheduledJob, Scheduler } from './scheduler.ts';
+import { runOf } from '../core/replicator-attempt.ts';
+import type { JobEnd } from '../job.ts';
+import type { ReplicationRequest } from '../replication-request.ts';
+import type { ScheduledJob, Scheduler } from '../scheduler.ts';
 
 const shownMax = 3;
 
@@ -22,6 +22,14 @@ export interface Shortage {
   readonly isMissing: boolean;
 }
 
+/** A link that has skipped revisions of a database, and the replication that would copy the same. */
+export interface PassingLink {
+  readonly passedOver: number;
+  readonly request: ReplicationRequest;
+}
+
+type FindLink = (peer: string, database: string) => PassingLink | undefined;
+
 interface Look {
   /** The number of revisions that had been skipped when the check began. */
   readonly passedOver: number;
@@ -30,11 +38,13 @@ interface Look {
 }
 
 export class SecondLooks {
-  readonly #scheduler: Pick<Scheduler, 'add' | 'jobs'>;
+  readonly #scheduler: Pick<Scheduler, 'add'>;
+  readonly #passingOver: FindLink;
   /** The present checks, by peer and database. */
   readonly #looks = new Map<string, Look>();
 
-  constructor(scheduler: Pick<Scheduler, 'add' | 'jobs'>) {
+  constructor(scheduler: Pick<Scheduler, 'add'>, passingOver: FindLink) {
+    this.#passingOver = passingOver;
     this.#scheduler = scheduler;
   }
 
@@ -43,17 +53,9 @@ export class SecondLooks {
    * only once: the next call checks again, because the operator may have removed the cause.
    */
   look(peer: string, database: string): Shortage | undefined {
-    const link = this.#scheduler
-      .jobs()
-      .find(
-        ({ origin, request: { target } }) =>
-          origin.kind === 'peer' &&
-          origin.name === peer &&
-          target.kind === 'local' &&
-          target.name === database,
-      );
-    const passedOver = link?.job === undefined ? 0 : passedOverBy(link.job.state);
-    if (link === undefined || passedOver === 0) return undefined;
+    const link = this.#passingOver(peer, database);
+    if (link === undefined) return undefined;
+    const { passedOver } = link;
     const name = `${peer}/${database}`;
     const known = this.#looks.get(name);
     const isOver = known?.end !== undefined && known.passedOver !== passedOver;

@@ -1,0 +1,65 @@
+/** The databases that leaders copy from each other, by the identity under which all nodes know them. */
+
+import type { Database } from '../database/database.ts';
+import type { Databases } from '../database/databases.ts';
+import { isPulled } from '../strategies.ts';
+
+/** `replaced`: the replica was created, deleted, or exchanged for another one. */
+type Listener = (identity: string, change: 'replaced' | 'written') => void;
+
+export class CopiedDatabases {
+  readonly #databases: Databases;
+  readonly #replicas = new Map<string, Database>();
+  /** By name. */
+  readonly #identities = new Map<string, string>();
+  readonly #listeners = new Set<Listener>();
+
+  constructor(databases: Databases) {
+    this.#databases = databases;
+    databases.follow((name) => this.#lookAt(name));
+    databases.onUpdate(({ kind, name }) => {
+      const identity = this.#identities.get(name);
+      if (kind === 'updated' && identity !== undefined) this.#tell(identity, 'written');
+    });
+  }
+
+  get replicas(): ReadonlyMap<string, Database> {
+    return this.#replicas;
+  }
+
+  identityOf(name: string): string | undefined {
+    return this.#identities.get(name);
+  }
+
+  /** The returned function ends the calls. */
+  onChange(listener: Listener): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  #lookAt(name: string): void {
+    const [former, identity] = [this.#identities.get(name), this.#presentIdentity(name)];
+    if (former !== undefined && former !== identity) {
+      this.#identities.delete(name);
+      this.#replicas.delete(former);
+      this.#tell(former, 'replaced');
+    }
+    if (identity === undefined || this.#replicas.get(identity) === this.#databases.get(name)) return;
+    this.#identities.set(name, identity);
+    this.#replicas.set(identity, this.#databases.get(name));
+    this.#tell(identity, 'replaced');
+  }
+
+  #presentIdentity(name: string): string | undefined {
+    const replication = this.#databases.replication(name);
+    // With a copied `_replicator`, every replication would run on every node.
+    if (!this.#databases.has(name) || !isPulled(replication) || name === '_replicator') return undefined;
+    if ('identity' in replication) return replication.identity;
+    // Databases that nodes have created each by itself have only their name in common.
+    return 'movesInto' in replication ? undefined : `/${name}`;
+  }
+
+  #tell(...change: Parameters<Listener>): void {
+    for (const listener of this.#listeners) listener(...change);
+  }
+}

@@ -1,0 +1,57 @@
+/** A node from which this one copies multi-leader databases. */
+
+import { type ReplicationRequest, replicationDefaults } from './replication-request.ts';
+
+export interface LinkedPeer {
+  readonly name: string;
+  /** A URL without a closing slash. */
+  readonly url: string;
+  /** The region of which the peer is one node. Its other nodes count changes alike, and can take the peer's place. */
+  readonly region?: { readonly name: string; readonly group: string } | undefined;
+}
+
+/** The name of the link to a peer: that of its region, if it has one. */
+export function linkNameOf({ name, region }: LinkedPeer): string {
+  return region?.name ?? name;
+}
+
+/**
+ * The replication that copies a peer's whole database over HTTP. Its ids also name the copy of that database in a stream.
+ * @param into the region for which this node pulls. Its next leader goes on from the same checkpoints
+ */
+export function pullFrom(peer: LinkedPeer, database: string, into?: string): ReplicationRequest {
+  return {
+    ...replicationDefaults,
+    source: {
+      kind: 'remote',
+      url: `${peer.url}/${encodeURIComponent(database)}`,
+      headers: {},
+      // The identity has the peer's name, so that the replication resumes when the peer returns on another port.
+      identity: `${peer.region === undefined ? `peer:${peer.name}` : `region:${peer.region.group}`}/${database}`,
+    },
+    target: {
+      kind: 'local',
+      name: database,
+      ...(into !== undefined && { identity: `region:${into}/${database}` }),
+    },
+    continuous: true,
+    // Each page of changes costs a round trip, which may be long between regions.
+    batchRows: 4_000,
+  };
+}
+
+/** The progress of copying one multi-leader database from a peer. */
+export interface PulledDatabase {
+  readonly database: string;
+  /**
+   * The sequence of the peer's feed up to which everything is durable here. Undefined when the peer has not been reached
+   * yet.
+   */
+  readonly through: string | undefined;
+  /** The number of changes that the peer has and this node has not read, if the peer reported it. */
+  readonly pending: number | undefined;
+  /** Why copying does not continue; undefined when it does. */
+  readonly error: string | undefined;
+  /** The number of revisions up to `through` that could not be copied. */
+  readonly passedOver: number;
+}

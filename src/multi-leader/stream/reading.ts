@@ -1,0 +1,146 @@
+/** Reads a replica for another leader: batches of its feed, single revisions, and contents of attachments. */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Database } from '../../database/database.ts';
+import type { ChangeRow, OpenRevision } from '../../database/model.ts';
+import { type WholeRevision, wholeRevision } from '../../database/whole-documents.ts';
+import { generationOf } from '../../document/revision.ts';
+import { authorOf } from '../../document/stamp.ts';
+import { assert, TercetError } from '../../errors.ts';
+import { formatPosition, type Position, parsePosition } from '../../replication/position.ts';
+import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
+import type { Batch } from '../core/stream-model.ts';
+import type { Refusal } from '../endpoint.ts';
+import { type Answer, fetchedBytesMax, type NamedLeaf, type Rows, RowsWriter } from './codec.ts';
+
+/** Both nodes serve other requests after so many rows. */
+const rowsInPart = 500;
+/** A document that would fill more of a batch is only named, because the reader may have it. */
+const carriedShareMax = 1 / 4;
+
+export interface BatchWish {
+  readonly after: number;
+  readonly bytesMax: number;
+  /** Bodies come along unless these nodes wrote them. Undefined: no body comes along. */
+  readonly bodiesExceptOf: readonly string[] | undefined;
+}
+
+export interface ReadBatch {
+  readonly batch: Batch<number>;
+  readonly parts: Rows;
+  readonly bytes: number;
+  readonly hasBodies: boolean;
+}
+
+export function endOf(database: Database): Position {
+  return positionOf(database.currentSequence());
+}
+
+/** Whether the feed still has everything that it had when it ended there. */
+export async function confirms(database: Database, end: Position): Promise<boolean> {
+  const hasEnd = () => database.readThrough(formatPosition(end)) === end.place;
+  // Another node of the region may have shown changes that this one has not applied yet.
+  if (end.incarnation === database.incarnation && !hasEnd()) await database.ensureFullCommit();
+  return hasEnd();
+}
+
+export async function readBatch(database: Database, wish: BatchWish): Promise<ReadBatch> {
+  const { after, bytesMax } = wish;
+  const end = endOf(database);
+  const writer = new RowsWriter();
+  let sequence = '';
+  let rowCount = 0;
+  let pending = 0;
+  const since = formatPosition({ ...end, place: after });
+  feed: for await (const { lastSequence, rows } of database.changes({ since, style: 'all_docs' })) {
+    for (const row of rows) {
+      if (writer.bytes >= bytesMax) {
+        pending = await database.changesAfter(positionOf(sequence).place);
+        break feed;
+      }
+      const carried = unlessLost(() => carriedOf(database, row, wish));
+      if (carried === undefined) for (const revision of row.revisions) writer.name([row.id, revision]);
+      else for (const revision of carried) writer.carry(revision);
+      sequence = row.sequence;
+      rowCount += 1;
+      if (rowCount % rowsInPart !== 0) continue;
+      writer.endPart();
+      await nextTurn();
+    }
+    sequence = lastSequence;
+  }
+  const parts = writer.endPart();
+  const reached = positionOf(sequence);
+  const reach = { place: reached.place, sequence, end: reached.place > end.place ? reached : end };
+  const { bytes, hasBodies } = writer;
+  return { batch: { after, reach, rows: parts.length, rowCount, pending }, parts, bytes, hasBodies };
+}
+
+/** All leaves of the row, or undefined: a merge and the ends of its branches must arrive together. */
+function carriedOf(
+  database: Database,
+  row: ChangeRow,
+  { bodiesExceptOf, bytesMax }: BatchWish,
+): readonly WholeRevision[] | undefined {
+  if (bodiesExceptOf === undefined) return undefined;
+  const carried: WholeRevision[] = [];
+  let bytes = 0;
+  for (const leaf of leavesOf(database, row)) {
+    if (leaf.kind === 'missing') continue;
+    const revision = wholeRevision(leaf.document);
+    bytes += revision.body.length + revision.path.ids.length;
+    if (bytes > bytesMax * carriedShareMax) return undefined;
+    carried.push(revision);
+  }
+  const isNew = ({ stamp }: WholeRevision) =>
+    stamp !== undefined && !bodiesExceptOf.includes(authorOf(stamp).node);
+  return bodiesExceptOf.length === 0 || carried.some(isNew) ? carried : undefined;
+}
+
+function leavesOf(database: Database, { id, revisions }: ChangeRow): Iterable<OpenRevision> {
+  // Most documents of an import have a single revision, whose path is known without the revision graph.
+  const first = revisions.length === 1 && generationOf(revisions[0]!) === 1 ? database.read(id) : undefined;
+  if (first?.kind === 'found' && first.document.revision === revisions[0]) return [first];
+  return database.openRevisions(id, revisions, { latest: true, path: true });
+}
+
+/** Leaves that were purged since the feed named them are left out. */
+export function readRevisions(database: Database, leaves: readonly NamedLeaf[]): Answer<'streamRevisions'> {
+  const writer = new RowsWriter();
+  const failed: Refusal[] = [];
+  let answered = 0;
+  for (; answered < leaves.length && writer.bytes < fetchedBytesMax; answered += 1) {
+    const [id, revision] = leaves[answered]!;
+    try {
+      for (const leaf of database.openRevisions(id, [revision], { latest: true, path: true }))
+        if (leaf.kind === 'found') writer.carry(wholeRevision(leaf.document));
+    } catch (error) {
+      if (!(error instanceof TercetError && isLost(error))) throw error;
+      failed.push({ id, revision, reason: error.reason });
+    }
+  }
+  return { json: { answered, failed }, parts: writer.endPart() };
+}
+
+export async function readContent(
+  database: Database,
+  blob: string,
+  start: number,
+): Promise<Answer<'streamContent'>> {
+  const chunks = database.readBlob(blob, { start, end: start + fetchedBytesMax });
+  const parts: Uint8Array[] = [];
+  try {
+    for await (const chunk of chunks) parts.push(chunk);
+    return { json: {}, parts };
+  } catch (error) {
+    // The disk has damaged the content, or its revision was replaced and compacted.
+    if (!(error instanceof TercetError && (isLost(error) || error.code === 'not_found'))) throw error;
+    return { json: { fault: error.reason }, parts: [] };
+  }
+}
+
+function positionOf(sequence: string): Position {
+  const token = parsePosition(sequence);
+  assert(token.kind === 'position', 'a feed gives position tokens');
+  return token.position;
+}

@@ -1,0 +1,183 @@
+/** Answers the leaders that copy from this node. It keeps nothing about them but their open questions. */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Database } from '../../database/database.ts';
+import { TercetError } from '../../errors.ts';
+import type { Inbox } from '../../peers/inbox.ts';
+import { messages } from '../../peers/messages.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { objectIn } from '../../peers/peer-json.ts';
+import type { Part } from '../../runtime/parts.ts';
+import type { Clock, Random } from '../../runtime/ports.ts';
+import type { CopiedDatabases } from '../copied-databases.ts';
+import { ChangedDatabases } from '../core/changed-databases.ts';
+import type { DatabaseNews } from '../core/stream-model.ts';
+import { type Answer, encodeAnswer, type Questions } from './codec.ts';
+import {
+  type BatchWish,
+  confirms,
+  endOf,
+  type ReadBatch,
+  readBatch,
+  readContent,
+  readRevisions,
+} from './reading.ts';
+
+const waitMsMax = 10_000;
+const databasesInNewsMax = 256;
+/** The reader asks for the changes of a database that has more. */
+const carriedRowsMax = 256;
+/** News and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
+const bytesMax = { carried: 64_000, short: 100_000, long: 4_000_000 } as const;
+
+export interface StreamSourceContext {
+  readonly copied: CopiedDatabases;
+  readonly inbox: Pick<Inbox, 'answer'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** False while this node has lost the leader of its region, and so cannot tell whether it has all changes. */
+  readonly isCurrent: () => boolean;
+}
+
+export class StreamSource implements Part {
+  readonly #context: StreamSourceContext;
+  readonly #changed: ChangedDatabases;
+  readonly #waiting = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(context: StreamSourceContext) {
+    this.#context = context;
+    const { copied, random } = context;
+    this.#changed = new ChangedDatabases(random.hex(8));
+    for (const identity of copied.replicas.keys()) this.#note(identity);
+    copied.onChange((identity, change) => {
+      if (change === 'replaced') this.#changed.forget(identity);
+      this.#note(identity);
+    });
+    this.#answer<'streamNews'>(messages.streamNews, (question) => this.#news(question));
+    this.#answer<'streamBatch'>(messages.streamBatch, (question) => this.#batch(question));
+    this.#answer<'streamRevisions'>(messages.streamRevisions, (question) => this.#revisions(question));
+    this.#answer<'streamContent'>(messages.streamContent, ({ blob, database, start }) =>
+      readContent(this.#replica(database), blob, start),
+    );
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const wake of this.#waiting) wake();
+  }
+
+  #note(identity: string): void {
+    const replica = this.#context.copied.replicas.get(identity);
+    if (replica === undefined) return;
+    this.#changed.note(identity, replica.place);
+    for (const wake of this.#waiting) wake();
+  }
+
+  #answer<Name extends keyof Questions>(
+    message: (typeof messages)[Name],
+    work: (question: Questions[Name]) => Promise<Answer<Name>>,
+  ): void {
+    this.#context.inbox.answer(message, async (_from, bytes) => {
+      const question: unknown = objectIn(bytes);
+      try {
+        this.#mustBeOpen();
+        return encodeAnswer(await work(question as Questions[Name]));
+      } catch (cause) {
+        // The store may close while a batch is being read.
+        this.#mustBeOpen();
+        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+      }
+    });
+  }
+
+  async #news({
+    heardElsewhere,
+    mayWait,
+    position: known,
+  }: Questions['streamNews']): Promise<Answer<'streamNews'>> {
+    if (mayWait && !this.#changed.hasNews(known)) await this.#nextChange();
+    if (!this.#context.isCurrent()) throw new PeerRefusal('its region has no leader');
+    const { databases: changed, hasMore, position } = this.#changed.since(known, databasesInNewsMax);
+    const databases: DatabaseNews<number>[] = [];
+    const parts: Uint8Array[] = [];
+    let bytesLeft: number = bytesMax.carried;
+    let hasBodies = false;
+    for (const [database, after] of changed) {
+      const replica = this.#context.copied.replicas.get(database);
+      if (replica === undefined) continue;
+      const read =
+        after === undefined
+          ? undefined
+          : await lastChanges(replica, { after, bytesMax: bytesLeft, bodiesExceptOf: heardElsewhere });
+      databases.push({ database, end: read?.batch.reach.end ?? endOf(replica), batch: read?.batch });
+      if (read === undefined) continue;
+      parts.push(...read.parts);
+      bytesLeft -= read.bytes;
+      hasBodies ||= read.hasBodies;
+    }
+    return { json: { position, databases, hasMore, hasBodies }, parts };
+  }
+
+  async #nextChange(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const wake = () => {
+        cancel();
+        this.#waiting.delete(wake);
+        resolve();
+      };
+      const cancel = this.#context.clock.after(waitMsMax, wake);
+      this.#waiting.add(wake);
+    });
+    // The clients of the commit get their answers first.
+    await nextTurn();
+  }
+
+  async #batch({
+    database,
+    since,
+    size,
+    wantsBodies,
+  }: Questions['streamBatch']): Promise<Answer<'streamBatch'>> {
+    const replica = this.#context.copied.replicas.get(database);
+    if (replica === undefined) return { json: { batch: undefined }, parts: [] };
+    const after = since !== undefined && (await confirms(replica, since.end)) ? since.place : 0;
+    const bodiesExceptOf = wantsBodies ? [] : undefined;
+    const { batch, parts } = await readBatch(replica, { after, bytesMax: bytesMax[size], bodiesExceptOf });
+    return { json: { batch }, parts };
+  }
+
+  async #revisions({
+    database,
+    end,
+    leaves,
+  }: Questions['streamRevisions']): Promise<Answer<'streamRevisions'>> {
+    const replica = this.#replica(database);
+    // The reader would take revisions that an emptied node lacks for purged ones, although the node's region has them.
+    if (!(await confirms(replica, end))) throw new PeerRefusal(`its replica of ${replica.name} was replaced`);
+    return readRevisions(replica, leaves);
+  }
+
+  #replica(identity: string): Database {
+    const replica = this.#context.copied.replicas.get(identity);
+    if (replica === undefined) throw new PeerRefusal('the database was deleted there');
+    return replica;
+  }
+
+  #mustBeOpen(): void {
+    if (this.#isClosed) throw new PeerRefusal('the node is closing');
+  }
+}
+
+/** The batch that goes along with news, if the changes are few. */
+async function lastChanges(replica: Database, wish: BatchWish): Promise<ReadBatch | undefined> {
+  const count = replica.place - wish.after;
+  if (count <= 0 || count > carriedRowsMax || wish.bytesMax <= 0) return undefined;
+  try {
+    return await readBatch(replica, wish);
+  } catch (error) {
+    // The reader asks for this batch by itself, and then gets the error for this database alone.
+    if (error instanceof TercetError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,273 @@
+/** Both ends of a stream over real replicas. The simulation covers the order of events; these tests cover what travels. */
+
+import { randomBytes } from 'node:crypto';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
+import { arrival, bodyValue, edit, openTestDatabases, write } from '../../database/test-database.ts';
+import { Inbox } from '../../peers/inbox.ts';
+import { messages } from '../../peers/messages.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { joined } from '../../peers/peer-frames.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import { systemRandom } from '../../runtime/system-random.ts';
+import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
+import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
+import { CopiedDatabases } from '../copied-databases.ts';
+import { StreamSource } from './source.ts';
+import { Stream } from './stream.ts';
+
+const { streamBatch, streamContent, streamNews, streamRevisions } = messages;
+const quickClock: Clock = { ...systemClock, after: (ms, work) => systemClock.after(ms / 100, work) };
+
+let store: MemoryStore;
+let there: Databases;
+let here: Databases;
+let inbox: Inbox;
+let source: StreamSource;
+let stream: Stream | undefined;
+let asked: number[];
+let refused: string[];
+let defects: unknown[];
+let beforeAnswer: (kind: number) => Promise<unknown> | undefined;
+
+beforeEach(async () => {
+  [asked, refused, defects, beforeAnswer] = [[], [], [], () => undefined];
+  here = await openTestDatabases(undefined, undefined, undefined, 'n2');
+  await startSource(createMemoryStore());
+});
+
+afterEach(() => {
+  stream?.close();
+  source.close();
+  expect(defects).toEqual([]);
+});
+
+async function startSource(disk: MemoryStore): Promise<void> {
+  store = disk;
+  there = await openTestDatabases(store);
+  inbox = new Inbox('n1');
+  source?.close();
+  const copied = new CopiedDatabases(there);
+  source = new StreamSource({
+    copied,
+    inbox,
+    clock: systemClock,
+    random: systemRandom,
+    isCurrent: () => true,
+  });
+}
+
+function startStream(heardElsewhere = ['n2']): void {
+  stream?.close();
+  stream = new Stream({
+    peer: 'n1',
+    copied: new CopiedDatabases(here),
+    clock: quickClock,
+    transport: {
+      linkState: () => ({ kind: 'up', sinceMs: 0 }),
+      request: async (_peer, kind, bytes) => {
+        asked.push(kind);
+        await beforeAnswer(kind);
+        return Promise.resolve(inbox.onRequest('n2', kind, joined(bytes))).catch((error: unknown) => {
+          throw error instanceof PeerRefusal
+            ? new PeerRequestError('refused', 'not_delivered', error.message)
+            : error;
+        });
+      },
+    },
+    checkpointIdOf: () => 'link',
+    heardElsewhere: () => heardElsewhere,
+    onRelease: () => undefined,
+    onRefused: (_replica, { id }) => refused.push(id),
+    onDefect: (error) => defects.push(error),
+  });
+}
+
+function create(databases: Databases, name: string, identity = name): Promise<Database> {
+  const replication = { strategy: 'multi-leader', reference: 1, identity } as const;
+  return databases.create(name, { incarnation: systemRandom.hex(8), replication });
+}
+
+const createBoth = (name: string) => Promise.all([create(there, name), create(here, name)]);
+const until = (check: () => void) => vi.waitFor(check, { timeout: 10_000, interval: 5 });
+const countOf = ({ kind }: { readonly kind: number }) => asked.filter((each) => each === kind).length;
+
+function untilSaved(name: string, identity = name): Promise<void> {
+  const saved = there.get(name).currentSequence();
+  return until(() => expect(stream?.progress(identity)).toMatchObject({ saved, pending: 0, lagMs: 0 }));
+}
+
+async function attach(database: Database, id: string, content: Buffer): Promise<string> {
+  const blob = await database.storeBlob(
+    (async function* () {
+      yield content;
+    })(),
+    content.length,
+  );
+  const file = { kind: 'stored', name: 'file', contentType: 'image/png', blob } as const;
+  await database.edit([{ ...edit(id, {}), attachments: [file] }]);
+  return blob.blob;
+}
+
+test('histories, conflicts, merges, deletions, stamps and large documents arrive as they are, unjudged', async () => {
+  const [from, to] = await createBoth('notes');
+  await write(to, '_design/rules', { validate_doc_update: 'function () { throw "no" }' });
+  await write(from, '한글', { n: 2 }, await write(from, '한글', { n: 1 }));
+  await from.edit([edit('gone', {}, await write(from, 'gone', {}), true)]);
+  await write(from, 'large', { text: 'x'.repeat(1_500_000) });
+  await write(from, 'larger', { text: 'y'.repeat(1_600_000) });
+  await attach(from, 'empty', Buffer.alloc(0));
+  const sidesOf = (id: string) => ['right', 'left'].map((side) => arrival(id, 2, [side, 'root'], { side }));
+  await from.insert([...sidesOf('conflict'), ...sidesOf('merged')]);
+  await from.edit([
+    { ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) },
+  ]);
+  startStream();
+  await untilSaved('notes');
+  const shown = (database: Database, id: string) =>
+    database
+      .readOpenRevisions(id, 'all', { path: true })
+      .map((leaf) =>
+        leaf.kind === 'found' ? { ...leaf.document, body: Buffer.from(leaf.document.body).toString() } : leaf,
+      );
+  for (const id of ['한글', 'gone', 'large', 'larger', 'empty', 'conflict', 'merged'])
+    expect(shown(to, id)).toEqual(shown(from, id));
+  expect(to.openConflicts()).toBe(1);
+  expect(from.readThrough(to.currentSequence())).toBe(from.place);
+});
+
+test.each([
+  { heardElsewhere: ['n2'], fetched: 0 },
+  { heardElsewhere: ['n1'], fetched: 1 },
+])('a small write comes with its news unless it is expected on another way: $heardElsewhere', async (way) => {
+  const [from, to] = await createBoth('notes');
+  await write(from, 'first', {});
+  startStream(way.heardElsewhere);
+  await untilSaved('notes');
+  asked = [];
+  await write(from, 'second', { n: 2 });
+  await untilSaved('notes');
+  expect(bodyValue(to, 'second')).toEqual({ n: 2 });
+  expect([countOf(streamBatch), countOf(streamRevisions)]).toEqual([0, way.fetched]);
+});
+
+test('after a restart of both nodes, only the database that changed is read', async () => {
+  const names = Array.from({ length: 300 }, (_, number) => `person-${number}`);
+  await Promise.all(names.map(async (name) => write((await createBoth(name))[0], 'first', {})));
+  startStream();
+  for (const name of names) await untilSaved(name);
+  stream?.close();
+  await write(there.get('person-7'), 'missed', {});
+  await startSource(store.crash());
+  asked = [];
+  startStream();
+  for (const name of names) await untilSaved(name);
+  expect(stream?.progress('person-7').tally).toMatchObject({ checked: 1, written: 1 });
+  expect(countOf(streamBatch)).toBe(1);
+  expect(countOf(streamNews)).toBeLessThan(5);
+});
+
+test('documents of a deleted database do not enter the next one with its name', async () => {
+  await write(await create(there, 'notes', 'former'), 'old', {});
+  const to = await create(here, 'notes', 'later');
+  await write((await createBoth('other'))[0], 'a', {});
+  startStream();
+  await untilSaved('other');
+  await there.drop('notes', []);
+  await write(await create(there, 'notes', 'later'), 'new', {});
+  await untilSaved('notes', 'later');
+  expect([bodyValue(to, 'old'), bodyValue(to, 'new')]).toEqual([undefined, {}]);
+});
+
+test('an import arrives while the attachment of another database hangs, and that one after its line broke', async () => {
+  const [[photos, copy], [notes]] = await Promise.all([createBoth('photos'), createBoth('notes')]);
+  const content = randomBytes(5_500_000);
+  const blob = await attach(photos, 'cat', content);
+  const hanging: ((error: Error) => void)[] = [];
+  beforeAnswer = (kind) =>
+    kind === streamContent.kind ? new Promise((_, fail) => hanging.push(fail)) : undefined;
+  startStream();
+  await until(() => expect(hanging).not.toEqual([]));
+  await notes.edit(Array.from({ length: 2_000 }, (_, n) => edit(`note-${n}`, { n })));
+  await untilSaved('notes');
+  expect(here.get('notes').documentCount()).toBe(2_000);
+  expect(stream?.progress('photos')).toMatchObject({ pending: 1, through: undefined });
+  beforeAnswer = () => undefined;
+  for (const fail of hanging) fail(new PeerRequestError('link_lost', 'unknown', 'n1: link_lost'));
+  await untilSaved('photos');
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of copy.readBlob(blob)) chunks.push(chunk);
+  expect(Buffer.concat(chunks).equals(content)).toBe(true);
+});
+
+test('documents that the disk of the source damaged are passed over, and the checkpoint counts them', async () => {
+  const [from, to] = await createBoth('notes');
+  const keys = new DatabaseKeys(there.numberOf('notes'));
+  for (const id of ['damaged', 'sound']) await write(from, id, {});
+  store.spoil(keys.ofText(keyKinds.head, 'damaged'));
+  store.spoil(keys.blob(await attach(from, 'photo', Buffer.from('a cat'))));
+  for (const _run of [1, 2]) {
+    startStream();
+    await untilSaved('notes');
+    expect(stream?.progress('notes').tally.passedOver).toBe(2);
+  }
+  expect(refused.toSorted()).toEqual(['damaged', 'photo']);
+  expect(bodyValue(to, 'sound')).toEqual({});
+  expect(from.readThrough(to.currentSequence())).toBeUndefined();
+});
+
+test('changes arrive that got the places of those which the disk of the source forgot', async () => {
+  const [from, to] = await createBoth('notes');
+  await write(from, 'kept', {});
+  const older = createMemoryStore();
+  for await (const entries of store.scan({ from: Uint8Array.of(0), to: Uint8Array.of(0xff) }))
+    await older.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
+  await write(from, 'forgotten', {});
+  startStream();
+  await untilSaved('notes');
+  stream?.close();
+  await startSource(older);
+  await write(there.get('notes'), 'later', {});
+  startStream();
+  await untilSaved('notes');
+  expect(to.documentCount()).toBe(3);
+});
+
+test('a revision is not skipped because the node that named it was emptied for a while', async () => {
+  const [from, to] = await createBoth('notes');
+  await write(from, 'large', { text: 'x'.repeat(200_000) });
+  const ofRegion = store;
+  const empty = () => startSource(createMemoryStore()).then(() => create(there, 'notes'));
+  const steps = [empty, () => startSource(ofRegion)];
+  beforeAnswer = (kind) => {
+    if (kind === streamRevisions.kind) return steps.length === 2 ? steps.shift()?.() : undefined;
+    return kind === streamBatch.kind && steps.length === 1 ? steps.shift()?.() : undefined;
+  };
+  startStream();
+  await untilSaved('notes');
+  expect([steps.length, to.documentCount()]).toEqual([0, 1]);
+});
+
+test.each([
+  { of: 'a replication over HTTP', more: { replication_id_version: 4, history: [] }, checked: 1 },
+  { of: 'another replica', more: {}, checked: 2 },
+])('with the checkpoint of $of, $checked of two revisions are compared', async ({ checked, more }) => {
+  const [from, to] = await createBoth('notes');
+  await write(from, 'before', {});
+  const at = from.currentSequence();
+  const stored = {
+    session_id: 'other',
+    source_last_seq: at,
+    source_end_seq: at,
+    doc_write_failures: 0,
+    ...more,
+  };
+  await to.writeLocal('_local/link', undefined, Buffer.from(JSON.stringify(stored)));
+  await write(from, 'after', {});
+  startStream();
+  await untilSaved('notes');
+  expect(stream?.progress('notes').tally.checked).toBe(checked);
+});

@@ -1,0 +1,99 @@
+/**
+ * Writes a batch of a stream into a replica: compares its leaves, takes those that came along, and fetches the others. Functions
+ * of design documents are not asked, because they have decided where the revisions were first written.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { limits } from '../../config.ts';
+import type { Database } from '../../database/database.ts';
+import type { WholeRevision } from '../../database/whole-documents.ts';
+import { isNestedDeeper } from '../../document/nesting.ts';
+import { eachSideBySide } from '../../runtime/side-by-side.ts';
+import type { Batch, Tally } from '../core/stream-model.ts';
+import type { FetchedChunk, Refusal, TransferDocument, WantedRevisions } from '../endpoint.ts';
+import { writeDocuments } from '../local-endpoint.ts';
+import { fetchPatiently, type Patience, writePatiently } from '../patience.ts';
+import { decodeLeaves, type Rows } from './codec.ts';
+import type { RemoteSource } from './remote-source.ts';
+
+/** One part is compared while others wait for the disk or the network. */
+const partsAtOnce = 3;
+const pauses = { firstMs: 500, maxMs: 5_000 } as const;
+
+export interface Writing extends Pick<Patience, 'clock' | 'onRefused' | 'signal'> {
+  readonly source: RemoteSource;
+  /** The identity of the database. */
+  readonly database: string;
+  readonly replica: Database;
+  readonly batch: Batch<Rows>;
+}
+
+/** Resolves when each revision of the batch is committed here, or was passed over. */
+export async function writeBatch(writing: Writing): Promise<Tally> {
+  const { batch, clock, replica, signal } = writing;
+  const tally = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+  const patience: Patience = {
+    clock,
+    signal,
+    pauses,
+    source: { fetchDocuments: (wanted) => fetchDocuments(wanted, writing) },
+    target: {
+      writeDocuments: (documents) => writeDocuments(replica, documents, { author: undefined, signal }),
+    },
+    onRefused: (refusal) => {
+      tally.passedOver += 1;
+      writing.onRefused(refusal);
+    },
+  };
+  const write = async (documents: readonly TransferDocument[]) => {
+    const { written } = await writePatiently(documents, patience);
+    tally.written += written;
+  };
+  await eachSideBySide(batch.rows, partsAtOnce, async (part) => {
+    if (batch.rows.length > 1) await nextTurn();
+    signal.throwIfAborted();
+    const { all, carried } = decodeLeaves(part);
+    const lacking = replica.revisionsDifference(all, { waysBack: true });
+    for (const leaves of all.values()) tally.checked += leaves.length;
+    for (const { missing } of lacking.values()) tally.missing += missing.length;
+    const taken = carried.filter(({ id, revision }) => lacking.get(id)?.missing.includes(revision));
+    for (const { id } of taken) lacking.delete(id);
+    const { documents, refused } = chunkOf(taken, [], writing);
+    for (const refusal of refused) patience.onRefused(refusal);
+    await write(documents);
+    const wanted = new Map([...lacking].map(([id, { missing }]) => [id, missing]));
+    for await (const fetched of fetchPatiently(wanted, patience)) await write(fetched.documents);
+  });
+  return tally;
+}
+
+async function* fetchDocuments(wanted: WantedRevisions, writing: Writing): AsyncIterable<FetchedChunk> {
+  const { batch, database, source } = writing;
+  const leaves = [...wanted].flatMap(([id, revisions]) =>
+    revisions.map((revision) => [id, revision] as const),
+  );
+  for await (const { failed, revisions } of source.revisions({ database, end: batch.reach.end, leaves }))
+    yield chunkOf(revisions, failed, writing);
+}
+
+function chunkOf(
+  revisions: readonly WholeRevision[],
+  failed: readonly Refusal[],
+  { database, source }: Writing,
+): FetchedChunk {
+  const documents: TransferDocument[] = [];
+  const refused: Refusal[] = [];
+  for (const { attachments: stored, body, deleted, id, parents, path, revision, stamp } of revisions) {
+    // An operator may have raised this limit on the other node. Every replication keeps the default.
+    if (isNestedDeeper(body, limits.jsonDepthMax)) {
+      refused.push({ id, revision, reason: 'The JSON is nested too deeply.' });
+      continue;
+    }
+    const attachments = stored.map(({ blob, contentType, name, revpos = 1 }) => {
+      const open = () => source.content(database, blob);
+      return { name, contentType, revpos, length: blob.length, digest: blob.digest, open };
+    });
+    documents.push({ id, revision, path, deleted, body, stamp, parents, attachments });
+  }
+  return { documents, refused, failed };
+}
