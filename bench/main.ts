@@ -13,6 +13,7 @@ import { hashTree } from './parts/hash-tree.ts';
 import { leaderless } from './parts/leaderless.ts';
 import { liveEditing } from './parts/live-editing.ts';
 import { million } from './parts/million.ts';
+import { multiLeader } from './parts/multi-leader.ts';
 import type { Part, PartContext } from './parts/part.ts';
 import { queries } from './parts/queries.ts';
 import { regions } from './parts/regions.ts';
@@ -35,6 +36,7 @@ const parts: readonly Part[] = [
   feeds,
   sync,
   replicate,
+  multiLeader,
   regions,
   million,
   branches,

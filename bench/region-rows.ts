@@ -3,6 +3,7 @@
 import type { RowDefinition } from './rows.ts';
 
 export type RegionRowId =
+  | 'multi-leader-put'
   | 'region-copy'
   | 'region-copy-far'
   | 'region-far-cost'
@@ -11,12 +12,21 @@ export type RegionRowId =
 
 export const regionRows: ReadonlyMap<RegionRowId, RowDefinition> = new Map<RegionRowId, RowDefinition>([
   [
+    'multi-leader-put',
+    {
+      title: 'multi-leader PUT, 1 connection, while two peers copy',
+      unit: 'requests/s',
+      beside: 'etcd-http',
+      target: { kind: 'times_peer', atLeast: 1.5 },
+    },
+  ],
+  [
     'region-copy',
     {
       title: 'region to region, 100,000 documents',
       unit: 'documents/s',
       beside: 'couchdb',
-      target: { kind: 'times_peer', atLeast: 4 },
+      target: { kind: 'times_peer', atLeast: 8 },
     },
   ],
   ['region-copy-far', { title: 'the same with a round trip of 100 ms', unit: 'documents/s' }],

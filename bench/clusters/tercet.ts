@@ -17,11 +17,12 @@ export interface Member {
 }
 
 /** `region`: a multi-leader database in a region of three nodes. */
-type Strategy = 'single-leader' | 'leaderless' | 'region';
+type Strategy = 'single-leader' | 'multi-leader' | 'leaderless' | 'region';
 
 const descriptions: Readonly<Record<Strategy, string>> = {
   'single-leader':
     'tercet, three nodes, a single-leader database, fsync on a majority before every answer, linearizable reads',
+  'multi-leader': 'tercet, three nodes, a multi-leader database, fsync on one before every answer, two copy',
   region:
     'tercet, three nodes of one region, a multi-leader database, fsync on a majority before every answer',
   leaderless: 'tercet, three nodes, a leaderless database, N=3 W=2 R=2, fsync on two before every answer',

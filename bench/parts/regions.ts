@@ -71,8 +71,10 @@ function copyRate(context: PartContext, isFar: boolean): Promise<number> {
       second = await start(oregon, [seen, oregon]);
       const startedAt = performance.now();
       const count = () => countDocuments(`${oregon.url}/${database}`);
+      // The stream begins as soon as the node listens, which is a moment before the clock does.
+      const early = await until('the node counts its documents', count);
       await until('all documents are there', async () => ((await count()) === documents ? true : undefined));
-      return (1_000 * documents) / (performance.now() - startedAt);
+      return (1_000 * (documents - early)) / (performance.now() - startedAt);
     } finally {
       await Promise.all([first.stop(), second.stop()]);
       far.close();
@@ -149,7 +151,7 @@ async function measure(context: PartContext, beside: System | undefined): Promis
 
 export const regions: Part = {
   name: 'regions',
-  rows: [...regionRows.keys()],
+  rows: [...regionRows.keys()].filter((row) => row.startsWith('region-')),
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];
     const [beside] = preparedCouchdb(context);
