@@ -16,6 +16,9 @@ import { WrittenSettings } from './access/written-settings.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { NodeDepartures } from './cluster/departures.ts';
 import { openCluster } from './cluster/open-cluster.ts';
+import { Filling } from './cluster/wholeness/filling.ts';
+import { guardWrites } from './cluster/wholeness/guarded-writes.ts';
+import { openStage } from './cluster/wholeness/stage.ts';
 import { Pages } from './collaborate/pages.ts';
 import type { OpenOptions } from './config.ts';
 import { type NodeSettings, resolveOptions } from './config.ts';
@@ -53,6 +56,7 @@ import { createDatabases, followPlace, identify, loadDatabases, openStore } from
 import { createNodeApp } from './wiring/http.ts';
 import { linkToPeers } from './wiring/links.ts';
 import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
+import { embeddedDatabases, openGuards } from './wiring/wholeness.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export { type LogLevel, type NodeOptions, type OpenOptions, OptionsError } from './config.ts';
@@ -73,7 +77,7 @@ export interface TercetNode {
    * @example const { doc_count } = await (await node.fetch('/orders')).json();
    */
   readonly fetch: InProcessFetch;
-  /** Its databases, for a program that embeds the node. */
+  /** Its databases, for a program that embeds the node. `get` throws `service_unavailable` while the node has only a part. */
   readonly databases: Databases;
   /**
    * Hands leadership over, answers requests that still come, and tells clients that their connections close; then closes the
@@ -119,7 +123,16 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   parts.add(inbox);
   const functions = parts.add(new NodeFunctions());
   const databases = parts.add(createDatabases({ ...ports, store }, functions));
-  const base = { ...ports, ...network, store, functions, databases, clusterUuid: identity.clusterUuid };
+  const stage = await openStage(store, { hasPeers: addresses.peers().length > 0 });
+  const base = {
+    ...ports,
+    ...network,
+    store,
+    stage,
+    functions,
+    databases,
+    clusterUuid: identity.clusterUuid,
+  };
   const peers = () => addresses.peers();
   const peerNames = () => peers().map((peer) => peer.name);
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
@@ -146,12 +159,17 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   });
 
   // The stored databases, and then the logs, which apply their entries to them.
+  const guards = await openGuards({ ...base, cluster, region, leaderless, peers: peerNames });
+  const { drops, keepsDropped, moving, wholeness } = guards;
   await loadDatabases(databases, {
     'single-leader': singleLeader.routeWrites,
-    'multi-leader': (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
-    leaderless: leaderless.routeWrites,
+    'multi-leader': guardWrites(
+      guards,
+      (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
+    ),
+    leaderless: guardWrites(guards, leaderless.routeWrites),
   });
-  const content = { openRecovery: singleLeader.openRecovery, region: () => region.id() };
+  const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
   await region.open(parts.add(await openCluster(cluster, clusterLog, { ...ofCluster, ...content })));
 
   // Copying and repair between replicas.
@@ -163,7 +181,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     ownUrl: () => (peers().length > 0 ? ownUrl : undefined),
   });
   const onRefused = (passedOver: object) => log.warn(passedOver, 'a replication passes over a document');
-  const replications = parts.add(createReplications({ ...base, nodeName: name, led, onRefused }));
+  const replications = parts.add(createReplications({ ...base, nodeName: name, led, wholeness, onRefused }));
   const { createEnds, scheduler } = replications;
   const links = linkToPeers({ ...base, region, replications, onRefused });
   const departures = new NodeDepartures({
@@ -176,6 +194,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     wantLink: (peer) => region.wantLink(peer),
     lookAgain: links.lookAgain,
   });
+  parts.add(new Filling({ ...base, cluster, region, departures, members, peers: peerNames }));
   const copyAll = async () => [...(await departures.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeader({ peers, isInTouch, createEnds, copyAll });
   const strategies: Strategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
@@ -228,7 +247,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients },
-      ...{ cluster, region, leaderless, strategies, departures, owners },
+      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness },
     },
   );
 
@@ -246,10 +265,12 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   parts.add({ start, close: app.close });
   parts.add(transport);
   parts.add(links);
-  parts.add(new MovingIn({ ...base, scheduler }));
+  parts.add(new MovingIn({ ...base, scheduler, moving }));
+  parts.add(drops);
 
   // A node that closes first stores its open pages, while there is a leader. Then it hands over, and answers its last requests.
   parts.add({ close: () => app.leave(() => parts.handOver()) });
+  parts.add(wholeness);
   parts.add(collaboration);
 
   await parts.start();
@@ -259,7 +280,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     name,
     url,
     fetch,
-    databases,
+    databases: embeddedDatabases(databases, wholeness),
     close: () => parts.close(),
     renewCertificates: () => certificates.renew(),
   };

@@ -74,6 +74,7 @@ export class Cluster implements ClusterServices {
   readonly nodes: ClusterNodes;
   readonly #context: ClusterContext;
   readonly #drops = new IdLocks();
+  #announceDrop: ((identity: string) => Promise<void>) | undefined;
   readonly #leadership: Leadership;
   readonly #replicated: UsedLog;
   readonly #databases: Databases;
@@ -137,6 +138,16 @@ export class Cluster implements ClusterServices {
   /** False for a witness, which keeps none of the group's databases. */
   hasDocuments(): boolean {
     return !this.#isWitness();
+  }
+
+  knowsLeader(): boolean {
+    return this.#group.standing().leader !== undefined;
+  }
+
+  /** Whether this node knows no group, and waits for its peers to found one. */
+  isFounding(): boolean {
+    const { awaitsAdmission, founded } = this.#group.status();
+    return !founded && !awaitsAdmission;
   }
 
   ownersMax(): number | undefined {
@@ -203,6 +214,11 @@ export class Cluster implements ClusterServices {
     if (identityOf(this.#databases, name) !== identity) throw failure('file_exists');
   }
 
+  /** Sets the work that precedes the drop of a database whose writes do not pass the log. */
+  beforeDrop(announce: (identity: string) => Promise<void>): void {
+    this.#announceDrop = announce;
+  }
+
   async deleteDatabase(name: string): Promise<void> {
     const database = this.#referenceOf(name);
     // Deletions run one after the other. Only a request that finds the database drops it, and none drops the next one of its
@@ -210,6 +226,9 @@ export class Cluster implements ClusterServices {
     const unlock = await this.#drops.acquire([name]);
     try {
       if (this.#referenceOf(name) !== database) throw failure('not_found', 'Database does not exist.');
+      this.log.requireLeading();
+      const replication = this.#databases.replication(name);
+      if ('identity' in replication) await this.#announceDrop?.(replication.identity);
       await this.#change({ kind: 'drop', database });
     } finally {
       unlock();

@@ -192,6 +192,21 @@ export class NodeDepartures implements Departures {
     }
   }
 
+  /** How far each database of a peer goes, and how far this node has copied it. Undefined: the peer does not answer. */
+  async progressFrom(
+    peer: string,
+  ): Promise<ReadonlyMap<string, Extent & { readonly copied: number }> | undefined> {
+    const has = await this.#ask(peer, { op: 'extent' });
+    if (has === undefined) return undefined;
+    const here = new Map((await this.#copiedHere(peer)).map((extent) => [extent.database, extent]));
+    return new Map(
+      has.map(({ database, place }) => {
+        const { error, place: copied = 0 } = here.get(database) ?? {};
+        return [database, { database, place, copied, error }];
+      }),
+    );
+  }
+
   /** The nodes that have changes which are not here yet, or that do not say. */
   async #behind<Node extends Wanted>(wanted: readonly Node[]): Promise<readonly Node[]> {
     const copied = await Promise.all(wanted.map(({ name }) => this.#copiedHere(name)));

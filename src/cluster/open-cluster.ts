@@ -1,7 +1,7 @@
 /** Opens the cluster's log with its content: the catalog of all databases, and the documents of single-leader ones. */
 
 import type { LeaderChoice } from '../config.ts';
-import { Catalog } from '../log/catalog/catalog.ts';
+import { Catalog, type CatalogContext } from '../log/catalog/catalog.ts';
 import { repairBegun } from '../log/damage-repair.ts';
 import type { Group, GroupOptions } from '../log/group/group.ts';
 import type { RaftOptions } from '../log/group/raft/state.ts';
@@ -27,6 +27,7 @@ export interface OpenClusterOptions extends LogContext {
   readonly askMembership: (url: string) => Promise<CommittedMembership | undefined>;
   /** See {@link CatalogContext.region}. */
   readonly region?: () => string | undefined;
+  readonly keepsDropped?: CatalogContext['keepsDropped'];
   /** Makes the function that brings back the writes of a deposed leader. */
   readonly openRecovery: (catalog: Catalog) => GroupOptions['onRecovered'];
 }
@@ -49,6 +50,12 @@ export async function openCluster(
     region,
     databases,
     diskUuid,
+    keepsDropped: options.keepsDropped,
+    onKept: (name, newName) =>
+      log.warn(
+        { name, newName },
+        'a deleted database may have later writes: this node keeps its copy under a new name',
+      ),
     repair: () => repairBegun(clock),
     onMovedAside: (name, newName) =>
       log.warn({ name, newName }, 'a database of this node alone gave its name to one of the cluster'),

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import type { Databases } from '../database/databases.ts';
 import { openTestDatabases, testDatabases } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
-import { Catalog } from '../log/catalog/catalog.ts';
+import { Catalog, type CatalogContext } from '../log/catalog/catalog.ts';
 import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult } from '../log/group/group.ts';
 import type { AckRule } from '../log/group/raft/ack-policy.ts';
 import { asIndex, asTerm } from '../log/group/raft/entry.ts';
@@ -227,16 +227,23 @@ function acknowledged({ index, term }: CommittedEntry, { policy }: AckRule): Pro
 }
 
 /** Opens a replica that follows: a test applies the log's entries to it. */
-export async function openReplica(store: MemoryStore = createMemoryStore()): Promise<TestReplica> {
-  return replicaOver(store, await openTestDatabases(store));
+export async function openReplica(
+  store: MemoryStore = createMemoryStore(),
+  keepsDropped?: CatalogContext['keepsDropped'],
+): Promise<TestReplica> {
+  return replicaOver(store, await openTestDatabases(store), keepsDropped);
 }
 
-function replicaOver(store: MemoryStore, databases: Databases): TestReplica {
+function replicaOver(
+  store: MemoryStore,
+  databases: Databases,
+  keepsDropped?: CatalogContext['keepsDropped'],
+): TestReplica {
   const onMovedAside = () => undefined;
   return {
     store,
     databases,
-    catalog: new Catalog({ store, databases, diskUuid: randomUUID(), onMovedAside }),
+    catalog: new Catalog({ store, databases, diskUuid: randomUUID(), onMovedAside, keepsDropped }),
   };
 }
 

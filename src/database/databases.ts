@@ -94,6 +94,7 @@ export class Databases {
   #counting: Promise<void> = Promise.resolve();
   #routeWrites: RouteWrites | undefined;
   #closed = false;
+  #isExchanging = false;
 
   /** There are no databases until {@link open}. */
   constructor(context: DatabasesContext) {
@@ -124,6 +125,11 @@ export class Databases {
 
   has(name: string): boolean {
     return this.#open.has(name);
+  }
+
+  /** Whether {@link exchange} has opened some of its databases, and not all yet. */
+  get isExchanging(): boolean {
+    return this.#isExchanging;
   }
 
   get count(): number {
@@ -265,7 +271,10 @@ export class Databases {
           ...placed.flatMap(placeOperations),
         ]);
       } finally {
-        await eachSideBySide(names, OPENED_AT_ONCE, (name) => this.#reload(name));
+        this.#isExchanging = true;
+        await eachSideBySide(names, OPENED_AT_ONCE, (name) => this.#reload(name)).finally(() => {
+          this.#isExchanging = false;
+        });
       }
       if (isDurable) for (const number of gone) this.sweepLater(number);
       return isDurable;

@@ -115,10 +115,10 @@ export interface Writes {
    */
   readable?(id: string): Promise<void> | undefined;
   /**
-   * Runs work that adds revisions to a document by itself, as settling a conflict does. Absent when a turn can do that
-   * directly.
+   * Runs work that adds revisions to a document by itself, as settling a conflict does. Absent or undefined when a turn can
+   * do that directly.
    */
-  rework?(id: string, work: (turn: Turn) => void): Promise<void>;
+  rework?(id: string, work: (turn: Turn) => void): Promise<void> | undefined;
   /** False when another node decides on edits, and this node forwards them. */
   decidesHere?(): boolean;
   /**

@@ -164,6 +164,12 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     return this.byIdentity(identity)?.isWhole === true && this.isOwner(identity, node);
   }
 
+  /** Whether this node became an owner of the database with another disk. */
+  isDiskLost(name: string): boolean {
+    const own = this.#databases?.replication(name).owners?.find(({ node }) => node === this.self);
+    return own !== undefined && own.disk !== (this.#options.renewedDisk?.() ?? this.#options.disk);
+  }
+
   /** The node that took an owner's place. Undefined: the owner was not replaced. */
   successorOf(identity: string, node: string): string | undefined {
     const name = this.#databases?.nameOf(identity);

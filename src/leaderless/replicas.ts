@@ -91,6 +91,12 @@ export class Replicas implements LeaderlessServices, Strategy {
     return { isOwner, isWhole, owners, settings, standIns };
   }
 
+  /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */
+  unfilled(): readonly { readonly name: string; readonly isDiskLost: boolean }[] {
+    const sets = this.sets.unfilled();
+    return sets.map(({ database: { name } }) => ({ name, isDiskLost: this.sets.isDiskLost(name) }));
+  }
+
   /** Owners that probably answer, the best one first. */
   reachableOwners(database: string): readonly string[] {
     const { liveness, self } = this.#begun(this.#parts);

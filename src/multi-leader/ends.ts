@@ -7,6 +7,7 @@ import { replicationDefault } from '../database/replication-default.ts';
 import type { Digest } from '../document/revision.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { DesignFunctions } from '../services/functions.ts';
+import type { Wholeness } from '../services/wholeness.ts';
 import { isPulled } from '../strategies.ts';
 import type { ReplicationEndpoint } from './endpoint.ts';
 import { HttpEndpoint } from './http-endpoint.ts';
@@ -28,11 +29,14 @@ export interface EndsContext {
   readonly trust?: Trust;
   /** Databases that the group leads. Absent: this node writes all its databases itself. */
   readonly led?: LedDatabases;
+  readonly wholeness?: Pick<Wholeness, 'admit'>;
 }
 
 export interface Ends {
   readonly source: ReplicationEndpoint;
   readonly target: ReplicationEndpoint;
+  /** Resolves when this node has the whole of its own databases among the two. @throws TercetError `service_unavailable` */
+  admit?(): Promise<void>;
   close(): void;
 }
 
@@ -42,11 +46,26 @@ export function createEnds(request: ReplicationRequest, context: EndsContext): E
   return {
     source,
     target,
+    admit: () => admit(request, context),
     close: () => {
       source.close();
       target.close();
     },
   };
+}
+
+async function admit(
+  { source, target }: ReplicationRequest,
+  { databases, wholeness }: EndsContext,
+): Promise<void> {
+  // Links between nodes and moves into a region are the replications that make a node whole.
+  const isFilling =
+    source.kind === 'local'
+      ? 'movesInto' in databases.replication(source.name)
+      : source.identity !== undefined;
+  if (isFilling) return;
+  if (source.kind === 'local') await wholeness?.admit(source.name, 'read');
+  if (target.kind === 'local') await wholeness?.admit(target.name, 'write');
 }
 
 interface EndOptions {

@@ -193,9 +193,10 @@ export class ReplicationJob {
     const { createEnds, replicator } = this.#options;
     this.#ends?.close();
     this.#ends = createEnds();
-    const { source, target } = this.#ends;
+    const { admit, source, target } = this.#ends;
     await source.open(signal);
     await target.open(signal);
+    await admit?.();
     if (!replicator.continuous) this.#goal ??= await source.newestSequence(signal);
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
     const checkpointId = await this.#options.checkpointId(source, signal);

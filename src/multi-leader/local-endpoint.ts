@@ -314,7 +314,7 @@ async function insertAll(
   const revisions = found.filter((revision) => revision !== undefined);
   if (revisions.length === 0) return [];
   const missing: TransferDocument[] = [];
-  for (const outcome of await target.insert(revisions)) {
+  for (const outcome of await target.insert(revisions, { isCopy: author === undefined })) {
     if (outcome.kind !== 'failed') continue;
     const { error, id } = outcome;
     const meant = documents.filter((document) => document.id === id);

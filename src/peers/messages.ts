@@ -35,6 +35,10 @@ export const messages = {
   lateWrites: { kind: 36, form: 'request', by: 'single-leader/single-leader.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
   departure: { kind: 40, form: 'request', by: 'cluster/departures.ts' },
+  /** A node that is being filled asks whether another one is whole, and which regions it knows. */
+  wholeness: { kind: 44, form: 'request', by: 'cluster/wholeness/fill-sources.ts' },
+  /** The leader is about to drop a multi-leader or leaderless database. */
+  dropAnnouncement: { kind: 45, form: 'request', by: 'cluster/wholeness/drops.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
   replicaInsert: { kind: 48, form: 'request', by: 'leaderless/peer-desk.ts' },

@@ -1,5 +1,7 @@
 /** Whether this node has all of its data, or only a part. */
 
+import type { Use } from '../replication/wholeness.ts';
+
 /** Data that this node lacks. */
 export interface Lack {
   /** A sentence for people, which begins with "this node". */
@@ -11,4 +13,11 @@ export interface Lack {
 export interface Wholeness {
   /** Why this node is being filled; undefined: it is whole. */
   lack(): Lack | undefined;
+  /**
+   * Resolves when this node may answer for the database; undefined: at once. Another database may have the name by then, or none.
+   * @throws TercetError `service_unavailable` with the reason, after the time that a request may wait for a leader
+   */
+  admit(database: string, use: Use): Promise<void> | undefined;
+  /** Does the same as {@link admit} for the names of all databases, or for their contents. */
+  admitAll(wanted: 'names' | 'contents'): Promise<void>;
 }

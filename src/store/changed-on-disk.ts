@@ -14,6 +14,8 @@ const ofNode: Readonly<Record<string, string>> = {
   G: "the record of the group's applied entries",
   L: 'the list of earlier logs',
   R: "the group's log",
+  S: 'the stage of this node, which is being filled',
+  U: 'a note about recent writes',
   H: 'a hint for another replica',
 };
 

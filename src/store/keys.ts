@@ -10,6 +10,8 @@
  *   L                          logs that the group went on without: see log/catalog/former-log.ts (JSON)
  *   R group …                  a group's log: see log/group/driver-log.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
+ *   S                          the stage of a node that is being filled: see cluster/wholeness/stage.ts
+ *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
  *   H owner* number            what a replica that did not answer has to be told: see leaderless/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
@@ -53,6 +55,8 @@ const APPLIED = 0x47;
 const HINT = 0x48;
 const FORMER_LOGS = 0x4c;
 const REGION = 0x45;
+const STAGE = 0x53;
+const UNCONFIRMED = 0x55;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
 const PREFIX_BYTES = 6;
@@ -109,6 +113,21 @@ function ofGroup(kind: number, group: number): Uint8Array {
 export const formerLogsKey: Uint8Array = Uint8Array.of(FORMER_LOGS);
 
 export const regionKey: Uint8Array = Uint8Array.of(REGION);
+
+export const stageKey: Uint8Array = Uint8Array.of(STAGE);
+
+export function unconfirmedKey(identity: string): Uint8Array {
+  return prefixed(UNCONFIRMED, encoder.encode(identity));
+}
+
+export const unconfirmedRange: KeyRange = {
+  from: Uint8Array.of(UNCONFIRMED),
+  to: Uint8Array.of(UNCONFIRMED + 1),
+};
+
+export function unconfirmedIdentityOf(key: Uint8Array): string {
+  return decoder.decode(key.subarray(1));
+}
 
 export function catalogKey(name: string): Uint8Array {
   return prefixed(CATALOG, encoder.encode(name));

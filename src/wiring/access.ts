@@ -7,6 +7,7 @@ import { parseOnBehalfOf } from '../access/on-behalf-of.ts';
 import type { WrittenSettings } from '../access/written-settings.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeIdentity } from '../cluster/identity.ts';
+import type { NodeStage } from '../cluster/wholeness/stage.ts';
 import type { NodeSettings } from '../config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentRevision } from '../database/model.ts';
@@ -22,12 +23,13 @@ interface AccessContext {
   readonly identity: NodeIdentity;
   readonly log: Log;
   readonly peerSecret: string | undefined;
+  readonly stage: NodeStage;
   readonly written: WrittenSettings;
 }
 
 export function createNodeAccess(
   { admins, secret, sessionMs }: NodeSettings,
-  { cluster, databases, identity, log, peerSecret, written }: AccessContext,
+  { cluster, databases, identity, log, peerSecret, stage, written }: AccessContext,
 ): Promise<Access> {
   return createAccess({
     admins,
@@ -36,7 +38,7 @@ export function createNodeAccess(
     clock: systemClock,
     settings: written,
     tell: (text) => log.warn({}, text),
-    readUser: (id) => readUser(databases, cluster, id),
+    readUser: (id) => readUser({ cluster, databases, stage }, id),
     // Without a quorum, the users and settings that are here have to be enough.
     catchUp: () =>
       cluster
@@ -48,7 +50,10 @@ export function createNodeAccess(
 }
 
 /** @throws TercetError `service_unavailable` on a node that keeps no users: it cannot say that a user does not exist */
-function readUser(databases: Databases, cluster: Cluster, id: string): DocumentRevision | undefined {
+function readUser(
+  { cluster, databases, stage }: Pick<AccessContext, 'cluster' | 'databases' | 'stage'>,
+  id: string,
+): DocumentRevision | undefined {
   if (!databases.has('_users')) {
     const why = cluster.hasDocuments() ? undefined : 'is a witness, which keeps no users';
     const reason =
@@ -59,6 +64,12 @@ function readUser(databases: Databases, cluster: Cluster, id: string): DocumentR
       `This node ${reason}: it knows the admins of its own options only. Ask another node.`,
     );
   }
+  // A node that replays the log has the passwords and roles of long ago.
+  if (stage.now === 'replaying')
+    throw failure(
+      'service_unavailable',
+      'This node is being filled, and does not know the present users yet. Ask another node.',
+    );
   const outcome = databases.get('_users').read(id);
   return outcome.kind === 'found' ? outcome.document : undefined;
 }

@@ -30,6 +30,7 @@ const dataBytes = 196_608;
 
 export async function backUp(exchange: Exchange): Promise<void> {
   const { databases, node } = exchange.services;
+  await exchange.services.wholeness?.admitAll('contents');
   const { elsewhere, names } = wanted(exchange);
   const answer = startStream(exchange, { contentType: 'application/x-ndjson' });
   if (answer === undefined) return;

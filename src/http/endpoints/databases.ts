@@ -15,7 +15,8 @@ import { databaseInfo } from './database.ts';
 
 const databasesInfoKeysMax = 1_000;
 
-export function allDatabases(exchange: Exchange): void {
+export async function allDatabases(exchange: Exchange): Promise<void> {
+  await exchange.services.wholeness?.admitAll('names');
   sendJson(exchange, 200, selectNames(exchange.services.databases.names(), exchange.query));
 }
 
@@ -36,6 +37,7 @@ function selectNames(names: readonly string[], query: Query): string[] {
 
 export async function databasesInfo(exchange: Exchange): Promise<void> {
   const { cluster, databases } = exchange.services;
+  await exchange.services.wholeness?.admitAll('contents');
   const names = await wantedNames(exchange);
   // The figures have the same consistency as those of `GET /{db}`.
   if (cluster !== undefined && names.some((name) => isLogged(databases.replication(name)))) {
@@ -67,6 +69,7 @@ async function wantedNames(exchange: Exchange): Promise<readonly string[]> {
 
 export async function databaseUpdates(exchange: Exchange): Promise<void> {
   const { updates } = exchange.shared;
+  await exchange.services.wholeness?.admitAll('names');
   const feed = startFeed(exchange);
   if (feed === undefined) return;
   const limit = count(exchange.query, 'limit') ?? Number.POSITIVE_INFINITY;

@@ -8,6 +8,8 @@ import { sendJson } from '../exchange/respond.ts';
 import { missingVotes, shownSilences, silenceOfRegions } from '../exchange/silence.ts';
 import { peersRefusal } from '../request/at-leader.ts';
 
+const fillingShownMax = 100;
+
 /** Succeeds as long as the process answers. A node that cannot work is no reason for a restart. */
 export function live(exchange: Exchange): void {
   sendJson(exchange, 200, { status: 'ok' });
@@ -15,7 +17,8 @@ export function live(exchange: Exchange): void {
 
 /** Answers 503 while another node can serve requests better. `?verbose` lists the checks. */
 export function ready(exchange: Exchange): void {
-  const checks = readiness(exchange);
+  const lack = exchange.services.wholeness?.lack();
+  const checks = { ...readiness(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
   const failed = Object.values(checks).some((outcome) => outcome !== 'ok');
   const isVerbose = exchange.query.has('verbose') && exchange.query.get('verbose') !== 'false';
   const status = failed ? 'not_ready' : 'ok';
@@ -28,6 +31,7 @@ export function ready(exchange: Exchange): void {
           status,
           checks,
           ...damage,
+          ...(lack?.isReady === true && { notice: lack.reason }),
           ...certificateOf(exchange),
           ...fillingOf(exchange),
           ...silenceOf(exchange),
@@ -57,12 +61,12 @@ function certificateOf({ services: { tls } }: Exchange): object {
 }
 
 /**
- * A node stays ready while it copies from others: otherwise two nodes that copy from each other would both be out of service.
+ * A whole node stays ready while it copies from others: otherwise two nodes that copy from each other would both be out of service.
  */
 function fillingOf({ services: { departures } }: Exchange): object {
   const filling = departures?.filling() ?? [];
   if (filling.length === 0) return {};
-  const rows = filling.map(({ changesPending, database, from }) => ({
+  const rows = filling.slice(0, fillingShownMax).map(({ changesPending, database, from }) => ({
     database,
     from,
     changes_pending: changesPending,

@@ -6,7 +6,8 @@
  *   GET /carts/_all_docs         Tercet-Consistency: eventual; r=1/3; n1
  *   GET /carts/c1?coordinator=client  Tercet-Consistency: eventual; r=1/3; n1       the client asks the others itself
  *
- * A node without a replica forwards the request to one that has it. Only documents are read by quorum. Lists and feeds show a
+ * A node without a replica forwards the request to one that has it, and so does a node whose replica is being filled with
+ * lists and feeds. Only documents are read by quorum. Lists and feeds show a
  * single replica, and a list that asks for a quorum is refused. A node that cannot keep the requested promise refuses the
  * request.
  */
@@ -37,6 +38,9 @@ const anywhere: ReadonlySet<string> = new Set([
   '_view_cleanup',
 ]);
 
+/** Endpoints for data that each replica has by itself. */
+const ofOneReplica: ReadonlySet<string> = new Set(['_local', '_local_docs', '_quarantine']);
+
 const countNames = ['n', 'r', 'w', 'pr', 'pw'] as const;
 
 /** @throws TercetError at once, even though other errors reject the promise */
@@ -54,7 +58,9 @@ export function settleLeaderless(
   if (isForClient(exchange)) return aloneTerms(exchange, place, access);
   const wish = quorumWish(exchange, place);
   if (!place.isOwner && exchange.takeOver !== undefined) throw noReplica(place);
-  if (!place.isOwner) return passOn(exchange, leaderless, { name, place });
+  if (!place.isWhole && exchange.takeOver !== undefined) throw notWhole();
+  if (!place.isOwner || (!place.isWhole && readsWholeReplica(exchange, access)))
+    return passOn(exchange, leaderless, { name, place });
   switch (access) {
     case 'write':
       return writeTerms(place, wish);
@@ -63,6 +69,12 @@ export function settleLeaderless(
     case 'neither':
       return noTerms;
   }
+}
+
+/** Whether one replica answers for all documents, as in lists, feeds and queries. */
+function readsWholeReplica(exchange: Exchange, access: DatabaseAccess): boolean {
+  const [second = ''] = (exchange.segments[1] ?? '').split('/', 1);
+  return access === 'read' && documentId(exchange) === undefined && !ofOneReplica.has(second);
 }
 
 /**
@@ -97,7 +109,8 @@ function aloneTerms(exchange: Exchange, place: LeaderlessPlace, access: Database
   const { n } = place.settings;
   const { name } = exchange.services.node;
   const isRead = access === 'read';
-  if (isRead && !place.isWhole && documentId(exchange) !== undefined) throw notWhole();
+  const needsAll = documentId(exchange) !== undefined || readsWholeReplica(exchange, access);
+  if (needsAll && !place.isWhole) throw notWhole();
   if (isRead) return readTerms(`eventual; r=1/${n}; ${name}`);
   return {
     writeOptions: { coordinator: 'client' },
@@ -209,7 +222,8 @@ async function passOn(
   { name, place }: { readonly name: string; readonly place: LeaderlessPlace },
 ): Promise<Settled> {
   const { forwarder } = exchange.shared;
-  if (forwarder === undefined || exchange.header(forwardedHeader) !== undefined) throw noReplica(place);
+  if (forwarder === undefined || exchange.header(forwardedHeader) !== undefined)
+    throw place.isOwner ? notWhole() : noReplica(place);
   const reachable = leaderless.reachableOwners(name);
   const isRepeatable = await holdSmallBody(exchange);
   for (const owner of reachable) {

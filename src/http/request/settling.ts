@@ -1,15 +1,22 @@
 /**
  * Prepares a request to a database, by the strategy of that database, before its handler runs.
  *
- *     is it here? ─► does it change what the group knows of it? then the leader answers ─► the step of its strategy
+ *     is it here? ─► does it change what the group knows of it? then the leader answers ─► is it whole here? ─► the step of its strategy
  *
  * Each step returns the {@link Terms} for the handler, or reports that another node has answered.
  */
 
 import { failure, TercetError } from '../../errors.ts';
+import type { Use } from '../../replication/wholeness.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { isLogged, type StrategyName } from '../../strategies.ts';
-import { type DatabaseAccess, type Exchange, noTerms, type Settled } from '../exchange/exchange.ts';
+import {
+  type DatabaseAccess,
+  type Exchange,
+  forwardedHeader,
+  noTerms,
+  type Settled,
+} from '../exchange/exchange.ts';
 import { causeHere, goToLeader, readBarrier } from './at-leader.ts';
 import { settleLeaderless } from './leaderless.ts';
 import { settleMultiLeader } from './multi-leader.ts';
@@ -86,7 +93,9 @@ function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string)
   if (isOfThisNodeAlone) return noTerms;
   // If the log carries all writes of the database, this is a write like any other.
   if (!isLogged(replication) && changesCatalog(exchange)) return goToLeader(exchange, cluster);
-  const { region } = exchange.services;
+  const { region, wholeness } = exchange.services;
+  const admission = wholeness?.admit(name, useOf(exchange));
+  if (admission !== undefined) return admission.then(() => settle(exchange, cluster, name));
   if (replication.region !== undefined && region !== undefined) {
     const access = accessOf(exchange);
     // The last node of a region has writes that no other one has until they are copied.
@@ -95,6 +104,12 @@ function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string)
     return settleSingleLeader(exchange, region.leadership, access);
   }
   return stepOf[replication.strategy](exchange, cluster, accessOf(exchange));
+}
+
+function useOf(exchange: Exchange): Use {
+  if (exchange.principal.isPeer) return 'copy';
+  if (accessOf(exchange) === 'read') return 'read';
+  return exchange.header(forwardedHeader) === undefined ? 'write' : 'relayed';
 }
 
 /** Whether the request changes the group's catalog, whatever the database's strategy. */

@@ -14,7 +14,12 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { type CreateOptions, type Databases, isSystemDatabase } from '../../database/databases.ts';
+import {
+  type CreateOptions,
+  type Databases,
+  isSystemDatabase,
+  type PlacedDatabase,
+} from '../../database/databases.ts';
 import type { Replication, ReplicationChoice } from '../../database/model.ts';
 import { adminsOnly } from '../../database/settings.ts';
 import { assert } from '../../errors.ts';
@@ -31,7 +36,7 @@ import { enterLineage, identityIn } from './feed-lineage.ts';
 import type { GroupContent, ToldDatabase } from './group-content.ts';
 import { isContent, LogTurns } from './log-turns.ts';
 import { identityOf, incarnationOf, replicationOf, withReplacedOwner } from './replication-choice.ts';
-import { nameAside } from './set-aside.ts';
+import { nameAside, placedAside } from './set-aside.ts';
 
 export interface CatalogContext {
   readonly store: Store;
@@ -41,6 +46,13 @@ export interface CatalogContext {
   readonly region?: (() => string | undefined) | undefined;
   /** Called when a database of this node alone had to give its name to one of the group. */
   readonly onMovedAside: (name: string, newName: string) => void;
+  /**
+   * Ends the writes of a dropped database whose content the log does not carry. Resolves with whether this node may have
+   * acknowledged some of them after the drop was committed.
+   */
+  readonly keepsDropped?: ((name: string) => Promise<boolean>) | undefined;
+  /** Called when such a database stays under another name. */
+  readonly onKept?: (name: string, newName: string) => void;
   /**
    * Resolves when data that the disk damaged was fetched from another node, or could have been. No entry can be applied to
    * damaged data.
@@ -151,6 +163,21 @@ export class Catalog implements StateMachine, GroupContent {
     onMovedAside(name, newName);
   }
 
+  /** The place of a dropped database that has to stay on this node; undefined: it may be deleted. */
+  async remainsOf(name: string): Promise<PlacedDatabase | undefined> {
+    const { databases, keepsDropped } = this.#context;
+    if (this.carries(name) || (await keepsDropped?.(name)) !== true) return undefined;
+    return placedAside({ catalog: this, databases }, name);
+  }
+
+  /** The incarnation of a database that leaves the group. No other replica has it, on this node or in its region. */
+  incarnationAside(identity: string): string {
+    return incarnationOf(
+      { strategy: 'multi-leader' },
+      { identity, place: `${this.#context.diskUuid} aside` },
+    );
+  }
+
   #readNames(): void {
     const { databases } = this.#context;
     for (const name of databases.names()) {
@@ -236,11 +263,21 @@ export class Catalog implements StateMachine, GroupContent {
   async #drop(reference: DatabaseRef, position: LogPosition): Promise<void> {
     const name = this.#names.get(reference);
     if (name === undefined) return;
+    const { databases, onKept, store } = this.#context;
+    const applied = this.log.operation(position);
+    const remains = await this.remainsOf(name);
     this.#names.delete(reference);
     try {
-      await this.#context.databases.drop(name, [this.log.operation(position)]);
+      if (remains === undefined) await databases.drop(name, [applied]);
+      else {
+        await databases.exchange({ placed: [remains], dropped: [name] }, async (operations) => {
+          await store.commit([...operations, applied]);
+          return true;
+        });
+        onKept?.(name, remains.name);
+      }
     } catch (error) {
-      this.#names.set(reference, name);
+      if (databases.has(name)) this.#names.set(reference, name);
       throw error;
     }
     this.log.reached(position.index);

@@ -3,9 +3,11 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
+import { bodyValue, write } from '../../database/test-database.ts';
 import { failure } from '../../errors.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { CommittedEntry } from '../group/group.ts';
+import { transfer } from '../state-transfer/test-state-transfer.ts';
 import { type Command, encodeCommand } from './commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;
@@ -68,3 +70,29 @@ it('one that is created and dropped before its creator is answered is of unknown
   await cluster.log.log([{ kind: 'drop', database: 1 }], ack, {});
   await expect(creating).rejects.toMatchObject({ error: 'write_outcome_unknown' });
 });
+
+it.each(['log', 'state'])(
+  'a drop that comes by the %s keeps only replicas with later writes',
+  async (way) => {
+    const replication = { strategy: 'multi-leader' } as const;
+    const entries = logOf(
+      { kind: 'create', name: 'notes', incarnation: 'aa', replication },
+      { kind: 'create', name: 'plans', incarnation: 'bb', replication },
+      { kind: 'create', name: 'quiet', incarnation: 'cc', replication },
+      ...[1, 2, 3].map((database): Command => ({ kind: 'drop', database })),
+      { kind: 'create', name: 'notes', incarnation: 'dd', replication },
+    );
+    const [from, to] = [await openReplica(), await openReplica(undefined, async (name) => name !== 'quiet')];
+    const { databases } = to;
+    await applyInBatches(from, entries, [7]);
+    await applyInBatches(to, entries.slice(0, 3), [3]);
+    for (const name of databases.names()) await write(databases.get(name), 'late', { name });
+    await (way === 'log' ? applyInBatches(to, entries.slice(3), [4]) : transfer({ from, to }));
+    expect(databases.names().map((name) => [name, bodyValue(databases.get(name), 'late')])).toEqual([
+      ['notes', undefined],
+      ['notes-local-aa', { name: 'notes' }],
+      ['plans-local-bb', { name: 'plans' }],
+    ]);
+    expect([...to.catalog.names()]).toEqual([[7, 'notes']]);
+  },
+);

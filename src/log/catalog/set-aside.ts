@@ -18,7 +18,7 @@ export function nameAside(name: string, incarnation: string): string {
   return `${stem}-local-${incarnation.replace('.', '-')}`;
 }
 
-/** Sets a single-leader database aside, in the same batch that puts another one in its place. */
+/** Sets a database of the group aside, in the same batch that drops it or puts another one in its place. */
 export async function placedAside(
   { catalog, databases }: { readonly catalog: Catalog; readonly databases: Databases },
   name: string,
@@ -31,8 +31,6 @@ export async function placedAside(
   const wanted = nameAside(name, identity);
   let free = wanted;
   for (let again = 2; databases.has(free); again += 1) free = `${wanted}-${again}`;
-  // The replicas of a single-leader database share an incarnation. This database counts by itself from now on, and needs its own.
-  const choice = { strategy: 'multi-leader' } as const;
-  const { incarnation } = catalog.createOptions({ name, identity, reference: 0, choice });
+  const incarnation = catalog.incarnationAside(identity);
   return { name: free, number: databases.numberOf(name), incarnation };
 }

@@ -55,7 +55,10 @@ export async function arrangeCluster(
   const { catalog, databases, log, store } = context;
   await makeRoom(context, scope, arrived);
   const former = scope === 'whole' ? formerLog(context, point) : undefined;
-  const aside = former === undefined ? [] : await lostWrites(context, arrived, former);
+  const aside =
+    former === undefined
+      ? await droppedWithWrites(context, arrived)
+      : await lostWrites(context, arrived, former);
   const placed = [...arrived.map((database) => placedOf(context, database)), ...aside];
   const names = new Set(placed.map(({ name }) => name));
   return {
@@ -84,6 +87,20 @@ async function makeRoom(
   for (const name of catalog.names().values()) {
     if (!isLogged(databases.replication(name)) && !kept.has(name)) await catalog.setAside(name);
   }
+}
+
+/** Sets databases aside that the group has dropped, if this node may have acknowledged writes to them since. */
+async function droppedWithWrites(
+  { catalog }: ArrangementContext,
+  arrived: readonly ArrivedDatabase[],
+): Promise<PlacedDatabase[]> {
+  const kept = new Set(arrived.map((database) => database.kept));
+  const aside: PlacedDatabase[] = [];
+  for (const name of catalog.names().values()) {
+    const remains = kept.has(name) ? undefined : await catalog.remainsOf(name);
+    if (remains !== undefined) aside.push(remains);
+  }
+  return aside;
 }
 
 /**

@@ -34,6 +34,8 @@ export interface RegionFacts {
   readonly others: ReadonlyMap<string, RegionStanding | undefined>;
   /** Whether this node has waited long enough for silent nodes. */
   readonly isPatienceOver: boolean;
+  /** Whether this node had an empty disk, and has not copied the others yet. Default: no. */
+  readonly isFilling?: boolean;
 }
 
 export type RegionDecision =
@@ -42,9 +44,17 @@ export type RegionDecision =
   | { readonly kind: 'wait'; readonly reason: string };
 
 /** What a node without a group does. */
-export function decideRegion({ isPatienceOver, others, region, self }: RegionFacts): RegionDecision {
+export function decideRegion({
+  isFilling,
+  isPatienceOver,
+  others,
+  region,
+  self,
+}: RegionFacts): RegionDecision {
   const [best] = groupsOf(region, others);
   if (best !== undefined) return { kind: 'join', ...best };
+  // The replicas of the founder become those of the region.
+  if (isFilling === true) return { kind: 'wait', reason: 'this node is being filled' };
   const silent = [...others].find(([, standing]) => standing === undefined);
   if (silent !== undefined && !isPatienceOver)
     return { kind: 'wait', reason: `${silent[0]} does not answer` };
@@ -62,6 +72,11 @@ export function givesWay(
 ): boolean {
   const [best] = groupsOf(own.region, others);
   return best !== undefined && best.group !== own.group && compareGroups(best, own) < 0;
+}
+
+/** Whether one of these nodes has a group for the region. */
+export function hasGroup(region: string, others: RegionFacts['others']): boolean {
+  return groupsOf(region, others).length > 0;
 }
 
 export type KnownGroup = { readonly group: string; readonly members: readonly string[] };

@@ -3,6 +3,7 @@ import { openTestDatabases } from '../../database/test-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { ReplicationRequest } from '../replication-request.ts';
 import { MovingIn } from './moving-in.ts';
+import { MovingReplicas } from './moving-replicas.ts';
 
 test('documents of a deleted database do not move into a new one of its name', async () => {
   const databases = await openTestDatabases();
@@ -17,11 +18,11 @@ test('documents of a deleted database do not move into a new one of its name', a
   const moved: unknown[] = [];
   const movingIn = new MovingIn({
     databases,
+    moving: new MovingReplicas(databases),
     scheduler: {
       add: ({ source }: ReplicationRequest) => {
         moved.push(source);
       },
-      find: () => undefined,
       jobIdOf: () => '',
     } as never,
     clock: systemClock,

@@ -7,20 +7,23 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import { identityOf } from '../../log/catalog/replication-choice.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { sparingLog } from '../../runtime/sparing-log.ts';
 import type { JobEnd } from '../job.ts';
 import { type ReplicationRequest, replicationDefaults } from '../replication-request.ts';
 import type { Scheduler } from '../scheduler.ts';
+import type { MovingReplicas } from './moving-replicas.ts';
 
 const lookMs = 1_000;
+const exchangeMs = 10;
 /** A replica with documents that the region refuses is tried again after this time. */
 const retryMs = 60_000;
 
 export interface MovingInContext {
   readonly databases: Databases;
-  readonly scheduler: Pick<Scheduler, 'add' | 'find' | 'jobIdOf'>;
+  readonly scheduler: Pick<Scheduler, 'add' | 'jobIdOf' | 'remove'>;
+  readonly moving: MovingReplicas;
   readonly clock: Clock;
   readonly log: Log;
   readonly onDefect: (error: unknown) => void;
@@ -28,19 +31,25 @@ export interface MovingInContext {
 
 export class MovingIn {
   readonly #context: MovingInContext;
+  /** The job of each replica that is moving, or is being deleted after that. */
+  readonly #jobs = new Map<string, string>();
   /** For each replica that has not moved, when it is tried again. */
   readonly #retryAt = new Map<string, number>();
   #cancel: () => void = () => {};
   #isStopped = false;
 
   constructor(context: MovingInContext) {
-    this.#context = context;
+    this.#context = { ...context, log: sparingLog(context.log, context.clock) };
   }
 
   start(): void {
-    if (this.#isStopped) return;
-    this.#move();
-    this.#cancel = this.#context.clock.after(lookMs, () => this.start());
+    const { databases, moving } = this.#context;
+    // Clients wait for the move, so it begins as soon as a replica is set aside.
+    databases.follow((name) => {
+      if (databases.replication(name).reference !== undefined) this.#endMovesInto(name);
+      else if (moving.targetOf(name) !== undefined) this.#lookAfter(0);
+    });
+    this.#look();
   }
 
   close(): void {
@@ -48,32 +57,49 @@ export class MovingIn {
     this.#cancel();
   }
 
-  #move(): void {
-    const { clock, databases, onDefect, scheduler } = this.#context;
-    for (const name of databases.names()) {
-      const replication = databases.replication(name);
-      const { movesInto: into, movesIntoIdentity: identity } = 'movesInto' in replication ? replication : {};
-      if (into === undefined || !databases.has(into)) continue;
-      if (identity !== undefined && identityOf(databases, into) !== identity) continue;
-      const request = moveOf(name, into);
+  #lookAfter(delayMs: number): void {
+    this.#cancel();
+    if (!this.#isStopped) this.#cancel = this.#context.clock.after(delayMs, () => this.#look());
+  }
+
+  #look(): void {
+    const { clock, databases, moving, onDefect, scheduler } = this.#context;
+    this.#lookAfter(databases.isExchanging ? exchangeMs : lookMs);
+    if (databases.isExchanging) return;
+    for (const name of moving.names()) {
+      const into = moving.targetOf(name);
       const isEarly = clock.monotonic() < (this.#retryAt.get(name) ?? 0);
-      if (isEarly || scheduler.find(scheduler.jobIdOf(request)) !== undefined) continue;
+      if (into === undefined || isEarly || this.#jobs.has(name)) continue;
+      const request = moveOf(name, into);
+      this.#jobs.set(name, scheduler.jobIdOf(request));
       scheduler.add(request, { kind: 'request' }, (end) => {
-        this.#ended(name, into, end).catch(onDefect);
+        this.#ended(name, into, end)
+          .finally(() => this.#jobs.delete(name))
+          .catch(onDefect);
       });
     }
   }
 
+  /** A replication knows its target by name, and would go on into a new database that has the name. */
+  #endMovesInto(database: string): void {
+    const { moving, onDefect, scheduler } = this.#context;
+    for (const name of moving.orphansOf(database)) {
+      const job = this.#jobs.get(name);
+      if (job !== undefined) scheduler.remove(job).catch(onDefect);
+    }
+  }
+
   async #ended(name: string, into: string, { outcome, report }: JobEnd): Promise<void> {
-    const { clock, databases, log } = this.#context;
+    const { clock, databases, log, moving } = this.#context;
+    if (this.#isStopped || outcome.kind === 'stopped' || moving.targetOf(name) === undefined) return;
     const refused = report?.history[0]?.doc_write_failures ?? 0;
+    if (outcome.kind === 'completed') moving.offered(name);
     if (outcome.kind === 'completed' && refused === 0) {
       this.#retryAt.delete(name);
       await databases.delete(name);
       log.info({ database: into }, 'the region has all documents that this node had');
       return;
     }
-    if (this.#isStopped || outcome.kind === 'stopped') return;
     this.#retryAt.set(name, clock.monotonic() + (refused === 0 ? lookMs : retryMs));
     const reason = outcome.kind === 'failed' ? outcome.reason : `the region refuses ${refused} documents`;
     log.warn({ database: into, reason, keptAs: name }, 'documents of this node are not in the region yet');

@@ -15,11 +15,12 @@ import { TercetError } from '../../errors.ts';
 import { AppliedLog } from '../../log/catalog/applied-log.ts';
 import type { Catalog } from '../../log/catalog/catalog.ts';
 import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
-import { isContent } from '../../log/catalog/log-turns.ts';
+import { isContent, LogTurns } from '../../log/catalog/log-turns.ts';
 import { incarnationOf } from '../../log/catalog/replication-choice.ts';
 import { nameAside } from '../../log/catalog/set-aside.ts';
 import { entryIn, logRange } from '../../log/group/driver-log.ts';
 import { stateBeforeLog } from '../../log/group/founding.ts';
+import { regionGroup } from '../../log/group/kinds.ts';
 import { asTerm, type Entry } from '../../log/group/raft/entry.ts';
 import { committedEntry } from '../../log/group/replica.ts';
 import type { Arrangement, Arrival, ArrivedDatabase } from '../../log/state-transfer/arrangement.ts';
@@ -126,6 +127,26 @@ async function applyRest({ catalog, databases, store }: ReplicasContext, group: 
   if (last === undefined) return;
   const content = new RegionContent({ store, databases, catalog, log, clusterApplied: async () => {} });
   await content.apply(rest.flatMap(committedEntry), last, () => true);
+}
+
+/**
+ * Applies the writes to a dropped database that the node has in the region's log only, before the database is set aside. The leader
+ * acknowledges a write before it applies it, and the region's log skips a database that is gone.
+ */
+export async function applyRestTo(
+  { databases, store }: Omit<ReplicasContext, 'catalog'>,
+  name: string,
+): Promise<void> {
+  const replication = databases.replication(name);
+  if (replication.region === undefined) return;
+  const log = new AppliedLog({ store, group: regionGroup });
+  const turns = new LogTurns({ store, log, database: () => databases.get(name), isCounted: () => true });
+  for (const { data, index } of (await unapplied(store, log)).flatMap(committedEntry)) {
+    const command = decodeCommand(data);
+    if ('identity' in command && command.identity === replication.identity) await turns.take(index, command);
+  }
+  await turns.contentsDone();
+  await turns.runAll();
 }
 
 async function unapplied(store: Store, log: AppliedLog): Promise<readonly Entry[]> {

@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
-import { bodyValue, write } from '../../database/test-database.ts';
+import { bodyValue, openTestDatabases, write } from '../../database/test-database.ts';
 import { failure } from '../../errors.ts';
 import { logRange } from '../../log/group/driver-log.ts';
 import { writeGroup } from '../../log/group/founding.ts';
@@ -12,6 +12,7 @@ import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { RegionStanding } from '../core/regions.ts';
 import { regionOperation } from './region-record.ts';
+import { applyRestTo } from './region-replicas.ts';
 import { openRegionNode, type RegionNode } from './test-region.ts';
 
 const nodes: RegionNode[] = [];
@@ -50,6 +51,23 @@ test('a write that was acknowledged, but not applied before a crash, is there af
   expect(restarted.region.id()).toBeUndefined();
   expect(bodyValue(restarted.databases.get('notes'), 'first')).toEqual({ n: 1 });
   expect(bodyValue(restarted.databases.get('notes'), 'last')).toEqual({ n: 2 });
+});
+
+test('a write that was acknowledged, but not applied before a crash, is in the replica that a drop keeps', async () => {
+  const disk = { syncMs: 0 };
+  const store = createMemoryStore({ sync: () => pause(disk.syncMs) });
+  const node = await open(store, 'seoul');
+  node.region.start();
+  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await node.region.leadership.readBarrier();
+  disk.syncMs = 100;
+  await write(node.databases.get('notes'), 'late', { n: 1 });
+  const image = await imageOf(store);
+  disk.syncMs = 0;
+  const databases = await openTestDatabases(image);
+  expect(bodyValue(databases.get('notes'), 'late')).toBeUndefined();
+  await applyRestTo({ store: image, databases }, 'notes');
+  expect(bodyValue(databases.get('notes'), 'late')).toEqual({ n: 1 });
 });
 
 test('a write to a database that the node had heard of just before a crash is there after it left its region', async () => {

@@ -5,12 +5,12 @@
  *     --region seoul     ask the others ─► found a group, or join one ─► one set of replicas for the whole region
  *     another --region   leave with everything that the region had  ─► ask the others …
  *
- * Until a node belongs to a group, it takes writes by itself, and so does a node without `--region`, or one that is alone in its
- * region.
+ * A node without `--region` takes writes by itself, and so does one that hears of no group in its region.
  */
 
 import type { Addresses } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/departures.ts';
+import type { NodeStage } from '../../cluster/wholeness/stage.ts';
 import type { Topology } from '../../config.ts';
 import type { RouteWrites } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
@@ -22,13 +22,14 @@ import { type LogContext, ReplicatedLog } from '../../log/replicated-log.ts';
 import { shownStatus } from '../../log/shown-status.ts';
 import { catalogAck } from '../../log/writes/command-log.ts';
 import { LoggedWrites } from '../../log/writes/logged-writes.ts';
+import { isFilling, mayPull, type RegionPlace } from '../../replication/wholeness.ts';
 import type {
   ClusterMember,
   ClusterStatus,
   LeaderServices,
   RegionServices,
 } from '../../services/services.ts';
-import { decideRegion, givesWay, type KnownGroup, type RegionStanding } from '../core/regions.ts';
+import { decideRegion, givesWay, hasGroup, type KnownGroup, type RegionStanding } from '../core/regions.ts';
 import type { LinkedPeer } from '../linked-peer.ts';
 import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
 import { type OwnRegion, RegionLinks } from './region-links.ts';
@@ -49,6 +50,7 @@ export interface RegionContext extends LogContext {
   /** See `--topology`. Default: each region copies from all. */
   readonly topology?: Topology | undefined;
   readonly clusterUuid: string;
+  readonly stage: Pick<NodeStage, 'now' | 'onChange'>;
   readonly addresses: Addresses;
   /** Changes settings of a database through the cluster's log. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
@@ -68,8 +70,10 @@ export class Region implements RegionServices {
   #parts: ClusterParts | undefined;
   #membership: Membership | undefined;
   #since = 0;
+  #place: RegionPlace = 'alone';
   /** Since when this node has known of a group of its region that is better than its own. */
   #worseSince: number | undefined;
+  #hasHeardAll = false;
   #isClosing = false;
   #toldReason = '';
 
@@ -109,6 +113,24 @@ export class Region implements RegionServices {
     const { store } = this.#context;
     // A node that waits for the region's state has its own replicas still.
     return appliedLog(store).index > 0 ? readRegion(store)?.group : undefined;
+  }
+
+  /** Every request asks for it, so it is kept from the last change. */
+  get place(): RegionPlace {
+    return this.#place;
+  }
+
+  /** Whether {@link place} rests on an answer of every node that could change it. */
+  knowsPlace(): boolean {
+    return this.#context.name === undefined || this.#place !== 'alone' || this.#hasHeardAll;
+  }
+
+  #findPlace(): RegionPlace {
+    const { name, self } = this.#context;
+    if (this.id() !== undefined) return 'inside';
+    if (name === undefined || !this.#isMember(self)) return 'alone';
+    const present = [...this.others()].filter(([node]) => this.isPresent(node) && this.#isMember(node));
+    return hasGroup(name, new Map(present)) ? 'outside' : 'alone';
   }
 
   /** Routes the writes of a database whose content the region's log carries; undefined for any other. */
@@ -170,6 +192,7 @@ export class Region implements RegionServices {
   }
 
   get #isPulling(): boolean {
+    if (!mayPull(this.#context.stage.now, this.#place)) return false;
     return this.id() === undefined || this.#membership?.group.standing().leaderReady === true;
   }
 
@@ -250,6 +273,8 @@ export class Region implements RegionServices {
     this.#parts = parts;
     this.#since = this.#context.clock.monotonic();
     await this.#goOn();
+    this.#changed();
+    this.#context.stage.onChange(() => this.#changed());
   }
 
   /** Goes on where a crash, or a disk that refused a write, ended an earlier step. */
@@ -310,7 +335,13 @@ export class Region implements RegionServices {
     if (region !== undefined && isMember && !this.#isClosing) {
       if (this.#membership === undefined) {
         const isPatienceOver = clock.monotonic() - this.#since >= patienceMs;
-        const decision = decideRegion({ self, region, others, isPatienceOver });
+        const decision = decideRegion({
+          self,
+          region,
+          others,
+          isPatienceOver,
+          isFilling: isFilling(this.#context.stage.now),
+        });
         if (decision.kind === 'found') await this.#found(region);
         else if (decision.kind === 'join') await this.#join(region, decision);
         else this.#tell(decision.reason);
@@ -469,6 +500,8 @@ export class Region implements RegionServices {
   }
 
   #changed(): void {
+    this.#place = this.#findPlace();
+    this.#hasHeardAll = ![...this.others().values()].includes(undefined);
     for (const listener of [...this.#listeners]) listener();
   }
 }

@@ -5,7 +5,7 @@ import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
+import { isOfEarlierRelease, PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStanding } from '../core/regions.ts';
@@ -131,11 +131,6 @@ export class Standings {
       return error;
     }
   }
-}
-
-/** A node also refuses what it is too busy for, and says nothing of its region then. */
-function isOfEarlierRelease({ kind, message }: PeerRequestError): boolean {
-  return kind === 'refused' && message.includes('does not know requests of kind');
 }
 
 function standingIn(said: Readonly<Record<string, unknown>>): RegionStanding {

@@ -96,6 +96,7 @@ export async function openRegionNode(
     databases,
     groups: new NodeGroups(transport, inbox),
     name,
+    stage: { now: 'whole', onChange: () => {} },
     clusterUuid: 'c'.repeat(32),
     addresses: new Addresses({
       self,

@@ -1,0 +1,112 @@
+/** Leads a node through its stages until it is whole. It gathers the facts, and replication/wholeness.ts decides. */
+
+import { TercetError } from '../../errors.ts';
+import { isFilling, nextStage } from '../../replication/wholeness.ts';
+import type { Log } from '../../runtime/log.ts';
+import { pause } from '../../runtime/pause.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import type { ClusterServices } from '../../services/services.ts';
+import { FillSources, type FillSourcesContext, pulledDatabases } from './fill-sources.ts';
+
+const stepMs = 250;
+
+export interface FillingContext extends FillSourcesContext {
+  readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'readBarrier' | 'status'>;
+  readonly peers: () => readonly string[];
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export class Filling {
+  readonly #context: FillingContext;
+  readonly #sources: FillSources;
+  #startedAt = 0;
+  #isCatalogCurrent = false;
+  #isClosed = false;
+  #wake: () => void = () => {};
+
+  constructor(context: FillingContext) {
+    this.#context = context;
+    this.#sources = new FillSources(context);
+  }
+
+  async start(): Promise<void> {
+    const { clock, onDefect, stage } = this.#context;
+    this.#startedAt = clock.monotonic();
+    // A node without peers is whole before its first request.
+    if (stage.now === 'returning') await this.#step();
+    this.#reachCatalog().catch(onDefect);
+    this.#run().catch(onDefect);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#wake();
+  }
+
+  get #isOver(): boolean {
+    return this.#isClosed || this.#context.stage.now === 'whole';
+  }
+
+  async #reachCatalog(): Promise<void> {
+    const { clock, cluster } = this.#context;
+    while (!this.#isOver && !this.#isCatalogCurrent) {
+      // A witness passes the barrier without any database. It is filled if it ever becomes another kind of member.
+      const hasPassed = cluster.hasDocuments() && (await succeeds(cluster.readBarrier()));
+      if (this.#isOver) return;
+      this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
+      if (!this.#isCatalogCurrent) await pause(clock, stepMs);
+    }
+    this.#wake();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, stage } = this.#context;
+    while (!this.#isOver) {
+      const before = stage.now;
+      await succeeds(this.#step());
+      if (this.#isOver || stage.now !== before) continue;
+      await new Promise<void>((resolve) => {
+        const cancel = clock.after(stepMs, resolve);
+        this.#wake = () => {
+          cancel();
+          resolve();
+        };
+      });
+    }
+  }
+
+  async #step(): Promise<void> {
+    const { clock, cluster, databases, log, peers, region, stage } = this.#context;
+    const before = stage.now;
+    const isInside = region.place === 'inside';
+    const isRegionCurrent =
+      before === 'copying' && isInside && (await succeeds(region.leadership.readBarrier()));
+    const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
+    if (this.#isClosed) return;
+    stage.awaited = survey?.awaited;
+    const next = nextStage(before, {
+      sinceStartMs: clock.monotonic() - this.#startedAt,
+      isCatalogCurrent: this.#isCatalogCurrent || peers().length === 0,
+      knowsLeader: cluster.status().leader !== undefined,
+      knowsPlace: region.knowsPlace(),
+      hasPulledDatabases: this.#isCatalogCurrent && pulledDatabases(databases).length > 0,
+      isRegionCurrent,
+      sources: survey?.sources,
+    });
+    await stage.enter(next);
+    if (isFilling(before) && next === 'whole') log.info({}, 'this node has the databases of its cluster');
+  }
+}
+
+/** False after an operating error, such as a missing leader or a full disk. `/readyz` names both, and the caller tries again. */
+async function succeeds(work: Promise<unknown>): Promise<boolean> {
+  try {
+    await work;
+    return true;
+  } catch (cause) {
+    if (!(cause instanceof TercetError)) throw cause;
+    return false;
+  }
+}

@@ -1,0 +1,61 @@
+/** The own replicas of a node that those of its region have replaced. moving-in.ts brings their documents into the region. */
+
+import type { Databases } from '../../database/databases.ts';
+import { identityOf } from '../../log/catalog/replication-choice.ts';
+
+interface Move {
+  readonly into: string;
+  readonly identity: string | undefined;
+}
+
+export class MovingReplicas {
+  readonly #databases: Databases;
+  readonly #moves = new Map<string, Move>();
+  /** For each database, the replicas with documents that were not offered to it yet. */
+  readonly #lacked = new Map<string, Set<string>>();
+
+  constructor(databases: Databases) {
+    this.#databases = databases;
+    databases.follow((name) => {
+      this.offered(name);
+      this.#moves.delete(name);
+      const replication = databases.replication(name);
+      const { movesInto: into, movesIntoIdentity: identity } = 'movesInto' in replication ? replication : {};
+      if (into === undefined) return;
+      this.#moves.set(name, { into, identity });
+      if (databases.get(name).place > 0)
+        this.#lacked.set(into, (this.#lacked.get(into) ?? new Set<string>()).add(name));
+    });
+  }
+
+  names(): Iterable<string> {
+    return this.#moves.keys();
+  }
+
+  /** The database into which a replica moves. Undefined: it was deleted, and another one of its name gets nothing. */
+  targetOf(name: string): string | undefined {
+    const { identity, into } = this.#moves.get(name) ?? {};
+    if (into === undefined || !this.#databases.has(into)) return undefined;
+    return identity === undefined || identityOf(this.#databases, into) === identity ? into : undefined;
+  }
+
+  /** A replica whose documents that database lacks. Without a name: that any database lacks. */
+  lackedBy(database?: string): string | undefined {
+    if (this.#lacked.size === 0) return undefined;
+    for (const into of database === undefined ? this.#lacked.keys() : [database])
+      for (const name of this.#lacked.get(into) ?? []) if (this.targetOf(name) !== undefined) return name;
+    return undefined;
+  }
+
+  /** The replicas that were moving into a deleted database of this name. */
+  orphansOf(database: string): readonly string[] {
+    return [...(this.#lacked.get(database) ?? [])].filter((name) => this.targetOf(name) === undefined);
+  }
+
+  /** Notes that the region has taken or refused every document of the replica. */
+  offered(name: string): void {
+    const into = this.#moves.get(name)?.into ?? '';
+    const names = this.#lacked.get(into);
+    if (names?.delete(name) === true && names.size === 0) this.#lacked.delete(into);
+  }
+}

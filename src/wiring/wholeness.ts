@@ -1,0 +1,45 @@
+/** Connects the parts that keep a node from answering with a part of its data, and a drop from deleting later writes. */
+
+import type { Cluster } from '../cluster/cluster.ts';
+import { type DropsContext, openDrops } from '../cluster/wholeness/drops.ts';
+import { NodeWholeness, type WholenessContext } from '../cluster/wholeness/wholeness.ts';
+import type { Databases } from '../database/databases.ts';
+import type { CatalogContext } from '../log/catalog/catalog.ts';
+import { identityOf } from '../log/catalog/replication-choice.ts';
+import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
+import { applyRestTo } from '../multi-leader/regions/region-replicas.ts';
+
+type GuardsContext = Omit<DropsContext, 'isCutOff' | 'readBarrier'> &
+  Omit<WholenessContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
+
+export async function openGuards(context: GuardsContext) {
+  const { cluster, databases, stage, store } = context;
+  const drops = await openDrops({
+    ...context,
+    readBarrier: () => cluster.readBarrier(),
+    isCutOff: () => stage.now === 'whole' && !cluster.knowsLeader(),
+  });
+  cluster.beforeDrop((identity) => drops.announce(identity));
+  const keepsDropped: CatalogContext['keepsDropped'] = async (name) => {
+    if (!drops.mustKeep(identityOf(databases, name))) return false;
+    await applyRestTo({ store, databases }, name);
+    return true;
+  };
+  const moving = new MovingReplicas(databases);
+  return { drops, keepsDropped, moving, wholeness: new NodeWholeness({ ...context, drops, moving }) };
+}
+
+/** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
+export function embeddedDatabases(databases: Databases, wholeness: NodeWholeness): Databases {
+  const get: Databases['get'] = (name) => {
+    wholeness.requireReadable(name);
+    return databases.get(name);
+  };
+  return new Proxy(databases, {
+    get(target, key) {
+      const member: unknown = key === 'get' ? get : Reflect.get(target, key);
+      // Methods reach private fields, which a proxy does not have.
+      return typeof member === 'function' ? member.bind(target) : member;
+    },
+  });
+}
