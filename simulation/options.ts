@@ -3,6 +3,8 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { plantedBugs } from './canaries.ts';
+import { fillingBugs } from './filling/canaries.ts';
+import { fillingProfile } from './filling/run.ts';
 import { leaderlessBugs } from './leaderless/canaries.ts';
 import { leaderlessProfileNames } from './leaderless/profiles.ts';
 import { profileNames } from './profiles.ts';
@@ -31,6 +33,7 @@ export interface SimulateOptions {
 const strategies = [
   { profiles: profileNames, bugs: plantedBugs },
   { profiles: leaderlessProfileNames, bugs: leaderlessBugs },
+  { profiles: [fillingProfile] as readonly string[], bugs: fillingBugs },
   { profiles: regionsProfileNames, bugs: regionsBugs },
   { profiles: [...streamProfiles.keys()], bugs: streamBugs },
 ] as const;
@@ -55,12 +58,14 @@ export const usage = `Runs production replication code in a simulated world, bre
   --time SECONDS  simulated seconds in which everything may break (${secondsDefault}); healing comes after them
   --profile NAME  ${profileNames.join(', ')} (all);
                   without a leader: ${leaderlessProfileNames.join(', ')};
+                  with nodes that are emptied, join and move: ${fillingProfile};
                   with a leader in each region: ${regionsProfileNames.join(', ')};
                   many databases between regions: ${[...streamProfiles.keys()].join(', ')}
   --nodes 3|5     the default takes turns: three for even seeds, five for odd ones;
                   with regions, 3 stands for two of them and 5 for three
   --canary NAME   ${Object.keys(plantedBugs).join(', ')};
                   of leaderless profiles ${Object.keys(leaderlessBugs).join(', ')};
+                  of ${fillingProfile} ${Object.keys(fillingBugs).join(', ')};
                   of regions ${Object.keys(regionsBugs).join(', ')};
                   of streams ${Object.keys(streamBugs).join(', ')}
   --trace LINES   how much of the trace to print on failure (${traceLinesDefault})

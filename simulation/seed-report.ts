@@ -2,6 +2,8 @@
 
 import { execFileSync } from 'node:child_process';
 import { noCanary, plantedBugs } from './canaries.ts';
+import { fillingBugs, productionDecisions } from './filling/canaries.ts';
+import { fillingProfile, runFilling } from './filling/run.ts';
 import { leaderlessBugs, noLeaderlessCanary } from './leaderless/canaries.ts';
 import { leaderlessProfileNamed } from './leaderless/profiles.ts';
 import { runLeaderless } from './leaderless/run.ts';
@@ -51,6 +53,10 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
   }
   const topology = streamProfiles.get(name);
   if (topology !== undefined) return runStream({ seed, nodes, seconds, topology, bug: streamBugNamed(bug) });
+  if (name === fillingProfile) {
+    const decisions = { ...productionDecisions, ...fillingBugs[bug]?.canary };
+    return runFilling({ seed, nodes, seconds, decisions });
+  }
   const profile = profileNamed(name);
   if (profile === undefined) throw new UsageError(`There is no profile "${name}".`);
   return run({ seed, nodes, seconds, profile, canary: plantedBugs[bug]?.canary ?? noCanary });

@@ -1,0 +1,132 @@
+/** Planted bugs of nodes that are being filled, and of drops; see ../canaries.ts. Most of them wrap a production core. */
+
+import { decideRegion } from '../../src/multi-leader/core/regions.ts';
+import { UnconfirmedWrites } from '../../src/replication/unconfirmed-writes.ts';
+import { firstStage, gapOf, nextStage } from '../../src/replication/wholeness.ts';
+
+export const productionDecisions = {
+  decideRegion,
+  firstStage,
+  gapOf,
+  nextStage,
+  UnconfirmedWrites,
+  /** Whether a fetched state keeps replicas as a drop does. */
+  keepsAtState: true,
+  /** Whether a replica that is kept gets the writes that are in the region's log only. */
+  appliesRest: true,
+};
+
+export type Decisions = Readonly<typeof productionDecisions>;
+
+interface PlantedFillingBug {
+  readonly explanation: string;
+  readonly canary: Partial<Decisions>;
+  /** The checker that must find it. */
+  readonly checker: string;
+  /** The first seed to try, so that tests do not have to search for a rare moment. Default 1. */
+  readonly seedFirst?: number;
+}
+
+export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
+  'answers-in-replay': {
+    explanation: "a node answers from the databases of long ago while it replays the cluster's log",
+    canary: { gapOf: (facts, use) => (facts.stage === 'replaying' ? undefined : gapOf(facts, use)) },
+    checker: 'wholeness',
+  },
+  'stage-forgotten': {
+    explanation: 'a node that restarts while it is being filled takes its disk for a whole one',
+    canary: { firstStage: (facts) => firstStage({ ...facts, stored: undefined }) },
+    checker: 'wholeness',
+  },
+  'whole-without-copy': {
+    explanation: "a node is whole at the end of the cluster's log, with empty multi-leader databases",
+    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, hasPulledDatabases: false }) },
+    checker: 'wholeness',
+  },
+  'silent-region-ignored': {
+    explanation: 'an emptied node that does not reach its region copies from another one, and goes on alone',
+    canary: {
+      nextStage: (stage, facts) =>
+        nextStage(stage, {
+          ...facts,
+          sources: facts.sources?.filter(({ progress }) => progress !== 'silent'),
+        }),
+    },
+    checker: 'majority',
+  },
+  'writes-while-entering': {
+    explanation: "a node takes writes with its one disk while it fetches its region's state",
+    canary: { gapOf: (facts, use) => gapOf({ ...facts, place: 'alone' }, use) },
+    checker: 'majority',
+  },
+  'emptied-twice': {
+    explanation: 'an emptied node of a region takes writes at once, and loses them with its next disk',
+    canary: { gapOf: (facts, use) => (use === 'write' ? undefined : gapOf(facts, use)) },
+    checker: 'durability',
+  },
+  'waits-inside-region': {
+    explanation: 'the state of its region does not make a node whole',
+    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, isRegionCurrent: false }) },
+    checker: 'liveness',
+  },
+  'answers-while-moving': {
+    explanation: 'a node answers from the replica of its region before its own documents are in it',
+    canary: { gapOf: (facts, use) => gapOf({ ...facts, isMovingIn: false }, use) },
+    checker: 'wholeness',
+  },
+  'empty-founder': {
+    explanation: 'a node founds the group of its region before it is filled',
+    canary: { decideRegion: (facts) => decideRegion({ ...facts, isFilling: false }) },
+    seedFirst: 952,
+    checker: 'wholeness',
+  },
+  'waits-for-leader': {
+    explanation: 'a whole node that starts while it is cut off waits for a leader without end',
+    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, sinceStartMs: 0 }) },
+    checker: 'availability',
+    seedFirst: 148,
+  },
+  'drop-deletes-all': {
+    explanation: 'a drop deletes a replica with writes that were acknowledged after it',
+    canary: {
+      UnconfirmedWrites: class extends UnconfirmedWrites {
+        override drop() {
+          return 'delete' as const;
+        }
+      },
+    },
+    checker: 'drops',
+  },
+  'notes-in-memory': {
+    explanation: 'a restart forgets which databases have unconfirmed writes',
+    canary: {
+      UnconfirmedWrites: class extends UnconfirmedWrites {
+        constructor() {
+          super([]);
+        }
+      },
+    },
+    checker: 'drops',
+  },
+  'confirms-too-much': {
+    explanation: 'a read barrier also confirms writes that came after it began',
+    canary: {
+      UnconfirmedWrites: class extends UnconfirmedWrites {
+        override confirm() {
+          return super.confirm(this.beginRound());
+        }
+      },
+    },
+    checker: 'drops',
+  },
+  'state-deletes-all': {
+    explanation: 'a fetched state deletes the databases that it lacks, whatever they have',
+    canary: { keepsAtState: false },
+    checker: 'drops',
+  },
+  'region-log-skipped': {
+    explanation: "acknowledged writes in the region's log are skipped because the drop was applied first",
+    canary: { appliesRest: false },
+    checker: 'drops',
+  },
+};
