@@ -1,7 +1,8 @@
 /** The answers of a node with a certificate on its one port, to clients that speak TLS and to those that do not. */
 
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -40,6 +41,16 @@ const signIn = (by: typeof fetch, url: string) =>
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ name: 'anna', password: 'secret' }),
   });
+
+test('tells the end of its certificate in the metrics', async () => {
+  const node = await open('watched');
+  const answer = await ask(`${node.url}/metrics`, {
+    headers: { authorization: `Basic ${btoa('anna:secret')}` },
+  });
+  const seconds = Date.parse(new X509Certificate(readFileSync(issued.cert)).validTo) / 1_000;
+  expect(await answer.text()).toContain(`\ntercet_certificate_expiry_timestamp_seconds ${seconds}\n`);
+  await node.close();
+});
 
 test('speaks HTTPS alone, with cookies that never leave without it', async () => {
   const node = await open('strict');

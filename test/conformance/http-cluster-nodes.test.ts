@@ -247,6 +247,8 @@ describe('/_cluster', () => {
       topology: null,
       links: [],
     });
+    const few = (await leader.app.request('GET', '/_cluster?limit=1')).json;
+    expect([Object.keys(few.acknowledgement), few.acknowledgement_total]).toEqual([['ledger'], 2]);
     expect((await leader.app.request('GET', '/_cluster/elsewhere')).status).toBe(404);
   });
 
@@ -375,7 +377,8 @@ describe('/metrics', () => {
       quorum: { voters: 3, needed: 2, inTouch: 3 },
       members: [
         { name: 'n1', id: 'n1#aa', kind: 'voter' },
-        { name: 'n2', id: 'n2#bb', kind: 'voter', lagEntries: 5, lagMs: 250 },
+        { name: 'n2', id: 'n2#0b', kind: 'voter', lagEntries: 90, lagMs: 9_000 },
+        { name: 'n2', id: 'n2#bb', kind: 'learner', lagEntries: 5, lagMs: 250 },
       ],
     };
     const { status, text, headers } = await leader.app.request('GET', '/metrics');
@@ -392,6 +395,7 @@ describe('/metrics', () => {
       'tercet_group_has_quorum 1',
       'tercet_group_applied_index 100',
       'tercet_group_voters 3',
+      'tercet_group_learners 1',
       'tercet_group_voters_needed 2',
       'tercet_group_voters_in_touch 3',
       'tercet_group_ack_policy{database="ledger",ack="semi-sync(majority)",on_timeout="fail"} 1',
@@ -404,6 +408,8 @@ describe('/metrics', () => {
     const [, answers] = /^tercet_http_response_seconds_count (\d+)$/m.exec(text) ?? [];
     expect(Number(answers)).toBeGreaterThan(0);
     expect(text).toContain(`tercet_http_response_seconds_bucket{le="+Inf"} ${answers}\n`);
+    const series = text.match(/^tercet_\S+/gm) ?? [];
+    expect(new Set(series).size).toBe(series.length);
     const families = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
     expect(new Set(families).size).toBe(families.length);
   });
