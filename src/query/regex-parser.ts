@@ -1,9 +1,9 @@
 /**
  * Parses the regular expressions of Mango's `$regex`: the part of PCRE that can be matched in linear time.
  *
- * In: literals, `.`, classes, `\d \w \s \b` and their opposites, `^ $ \A \Z \z`, groups, alternatives, greedy and lazy
- * repetition, and the options `(?ims)` at the very start. Out, and refused: back references, look-around, possessive
- * and atomic groups, POSIX classes, Unicode properties.
+ * In: literals, `.`, classes, POSIX classes, `\d \w \s \b \p{…}` and their opposites, `^ $ \A \Z \z`, groups with and without
+ * names, look-around, alternatives, greedy and lazy repetition, and the options `i`, `m` and `s`. Out, and refused: back
+ * references, possessive repetition, atomic groups, conditions, recursion.
  */
 
 import { failure, type TercetError } from '../errors.ts';
@@ -12,6 +12,16 @@ export interface CharacterSet {
   readonly negated: boolean;
   /** First and last code point of each range. */
   readonly ranges: readonly (readonly [number, number])[];
+  /** Tests one character for a Unicode property or a POSIX class. Such a set has no ranges. */
+  readonly property?: RegExp;
+}
+
+/** Matches one character. */
+export interface SetNode {
+  readonly kind: 'set';
+  readonly sets: readonly CharacterSet[];
+  readonly negated: boolean;
+  readonly ignoreCase: boolean;
 }
 
 export type Assertion =
@@ -24,16 +34,12 @@ export type Assertion =
   | 'no_word_edge';
 
 export type RegexNode =
-  | { readonly kind: 'set'; readonly sets: readonly CharacterSet[]; readonly negated: boolean }
+  | SetNode
+  | { readonly kind: 'look'; readonly part: RegexNode; readonly isAhead: boolean; readonly negated: boolean }
   | { readonly kind: 'assertion'; readonly assertion: Assertion }
   | { readonly kind: 'sequence'; readonly parts: readonly RegexNode[] }
   | { readonly kind: 'alternatives'; readonly parts: readonly RegexNode[] }
   | { readonly kind: 'repeat'; readonly part: RegexNode; readonly min: number; readonly max: number };
-
-export interface ParsedRegex {
-  readonly root: RegexNode;
-  readonly ignoreCase: boolean;
-}
 
 export const patternLengthMax = 512;
 const repeatMax = 1_000;
@@ -78,33 +84,47 @@ const assertionEscapes: ReadonlyMap<string, Assertion> = new Map([
   ['z', 'text_end'],
   ['Z', 'last_line_end'],
 ]);
-const optionsPattern = /^\(\?([ims]+)\)/;
+const posixClasses: ReadonlyMap<string, RegExp> = new Map([
+  ['alnum', /[0-9A-Za-z]/],
+  ['alpha', /[A-Za-z]/],
+  ['ascii', /\p{ASCII}/u],
+  ['blank', /[ \t]/],
+  ['cntrl', /[^ -~\P{ASCII}]/u],
+  ['digit', /\d/],
+  ['graph', /[!-~]/],
+  ['lower', /[a-z]/],
+  ['print', /[ -~]/],
+  ['punct', /[!-/:-@[-`{-~]/],
+  ['space', /[ \t-\r]/],
+  ['upper', /[A-Z]/],
+  ['word', /\w/],
+  ['xdigit', /[0-9A-Fa-f]/],
+]);
+const optionsPattern = /^\(\?([ims]*)(?:-([ims]+))?\)/;
+const groupOptionsPattern = /^\?([ims]*)(?:-([ims]+))?:/;
+const groupNamePattern = /^\?(?:P?<\w+>|'\w+')/;
+const lookPattern = /^\?(<?)([=!])/;
+const posixPattern = /^\[:(\^?)([a-z]+):\]/;
+const propertyPattern = /^([pP])(?:([A-Z])|\{(\^?)(\w+)\})/;
 const repeatPattern = /^\{(\d{1,4})(,(\d{0,4}))?\}/;
 const hexPattern = /^(?:x\{([0-9a-fA-F]{1,6})\}|x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4}))/;
 const letterOrDigit = /[0-9A-Za-z]/;
 
 /** @throws TercetError `bad_arg` for a malformed pattern or an unsupported construct */
-export function parseRegex(pattern: string): ParsedRegex {
+export function parseRegex(pattern: string): RegexNode {
   if (pattern.length > patternLengthMax)
     throw refused(pattern, `it is longer than ${patternLengthMax} characters`);
-  const options = optionsPattern.exec(pattern);
-  const flags = options?.[1] ?? '';
-  const reader: PatternReader = {
-    pattern,
-    place: options?.[0].length ?? 0,
-    dotAll: flags.includes('s'),
-    multiline: flags.includes('m'),
-  };
+  const reader: PatternReader = { pattern, place: 0, options: [] };
   const root = readAlternatives(reader);
   if (reader.place < pattern.length) throw refused(pattern, 'a parenthesis is not opened');
-  return { root, ignoreCase: flags.includes('i') };
+  return root;
 }
 
 interface PatternReader {
   readonly pattern: string;
   place: number;
-  readonly dotAll: boolean;
-  readonly multiline: boolean;
+  /** The letters of the options that hold at this place. */
+  options: readonly string[];
 }
 
 function refused(pattern: string, why: string): TercetError {
@@ -116,6 +136,21 @@ function refused(pattern: string, why: string): TercetError {
 
 function peek(reader: PatternReader): string {
   return reader.pattern[reader.place] ?? '';
+}
+
+/** Reads a construct if the pattern goes on with it. */
+function take(reader: PatternReader, construct: RegExp): RegExpExecArray | undefined {
+  const match = construct.exec(reader.pattern.slice(reader.place)) ?? undefined;
+  reader.place += match?.[0].length ?? 0;
+  return match;
+}
+
+/** Returns whether the pattern goes on with options. They hold until their group ends. */
+function takeOptions(reader: PatternReader, construct: RegExp): boolean {
+  const [, on, off = ''] = take(reader, construct) ?? [];
+  if (on === undefined) return false;
+  reader.options = [...reader.options, ...on].filter((letter) => !off.includes(letter));
+  return true;
 }
 
 function readAlternatives(reader: PatternReader): RegexNode {
@@ -130,7 +165,7 @@ function readAlternatives(reader: PatternReader): RegexNode {
 function readSequence(reader: PatternReader): RegexNode {
   const parts: RegexNode[] = [];
   while (reader.place < reader.pattern.length && peek(reader) !== '|' && peek(reader) !== ')') {
-    parts.push(readRepeated(reader, readAtom(reader)));
+    if (!takeOptions(reader, optionsPattern)) parts.push(readRepeated(reader, readAtom(reader)));
   }
   return { kind: 'sequence', parts };
 }
@@ -179,22 +214,24 @@ function readAtom(reader: PatternReader): RegexNode {
       throw refused(reader.pattern, 'there is nothing to repeat');
     case '.':
       reader.place++;
-      return reader.dotAll
-        ? { kind: 'set', sets: [], negated: true }
-        : { kind: 'set', sets: [{ negated: false, ranges: [[10, 10]] }], negated: true };
+      return setNode(reader, reader.options.includes('s') ? [] : [character(10)], true);
     case '^':
       reader.place++;
-      return { kind: 'assertion', assertion: reader.multiline ? 'line_start' : 'text_start' };
+      return { kind: 'assertion', assertion: reader.options.includes('m') ? 'line_start' : 'text_start' };
     case '$':
       reader.place++;
-      return { kind: 'assertion', assertion: reader.multiline ? 'line_end' : 'last_line_end' };
+      return { kind: 'assertion', assertion: reader.options.includes('m') ? 'line_end' : 'last_line_end' };
     default:
-      return character(readCodePoint(reader));
+      return setNode(reader, [character(readCodePoint(reader))]);
   }
 }
 
-function character(code: number): RegexNode {
-  return { kind: 'set', sets: [{ negated: false, ranges: [[code, code]] }], negated: false };
+function character(code: number): CharacterSet {
+  return { negated: false, ranges: [[code, code]] };
+}
+
+function setNode({ options }: PatternReader, sets: readonly CharacterSet[], negated = false): SetNode {
+  return { kind: 'set', sets, negated, ignoreCase: options.includes('i') };
 }
 
 function readCodePoint(reader: PatternReader): number {
@@ -205,19 +242,23 @@ function readCodePoint(reader: PatternReader): number {
 
 function readGroup(reader: PatternReader): RegexNode {
   reader.place++;
-  if (peek(reader) === '?') {
-    if (!reader.pattern.startsWith('?:', reader.place)) {
+  const { options } = reader;
+  const look = take(reader, lookPattern);
+  if (look === undefined && peek(reader) === '?') {
+    const isKnown = take(reader, groupNamePattern) !== undefined || takeOptions(reader, groupOptionsPattern);
+    if (!isKnown)
       throw refused(
         reader.pattern,
-        'of the groups that start with (? only (?: is offered, and options at the start',
+        `(${reader.pattern.slice(reader.place, reader.place + 2)} is not offered`,
       );
-    }
-    reader.place += 2;
   }
   const inner = readAlternatives(reader);
   if (peek(reader) !== ')') throw refused(reader.pattern, 'a parenthesis is not closed');
   reader.place++;
-  return inner;
+  reader.options = options;
+  return look === undefined
+    ? inner
+    : { kind: 'look', part: inner, isAhead: look[1] === '', negated: look[2] === '!' };
 }
 
 function readEscape(reader: PatternReader): RegexNode {
@@ -228,17 +269,16 @@ function readEscape(reader: PatternReader): RegexNode {
     return { kind: 'assertion', assertion };
   }
   const escaped = readEscapedCharacter(reader);
-  return typeof escaped === 'number' ? character(escaped) : { kind: 'set', sets: [escaped], negated: false };
+  return setNode(reader, [typeof escaped === 'number' ? character(escaped) : escaped]);
 }
 
 /** An escape with the same meaning inside and outside of a class: a character, or a set of them. */
 function readEscapedCharacter(reader: PatternReader): number | CharacterSet {
   reader.place++;
-  const hex = hexPattern.exec(reader.pattern.slice(reader.place, reader.place + 10));
-  if (hex !== null) {
-    reader.place += hex[0].length;
-    return Number.parseInt((hex[1] ?? hex[2] ?? hex[3])!, 16);
-  }
+  const hex = take(reader, hexPattern);
+  if (hex !== undefined) return Number.parseInt((hex[1] ?? hex[2] ?? hex[3])!, 16);
+  const property = take(reader, propertyPattern);
+  if (property !== undefined) return propertySet(reader, property);
   const sign = peek(reader);
   const known = classEscapes.get(sign) ?? characterEscapes.get(sign);
   if (known === undefined && (sign === '' || letterOrDigit.test(sign))) {
@@ -247,6 +287,29 @@ function readEscapedCharacter(reader: PatternReader): number | CharacterSet {
   if (known === undefined) return readCodePoint(reader);
   reader.place++;
   return known;
+}
+
+/** A general category, such as `Lu`, or a script, such as `Hangul`. */
+function propertySet({ pattern }: PatternReader, [, sign, letter, not, word]: RegExpExecArray): CharacterSet {
+  const name = (letter ?? word)!;
+  const kind = /^[CLMNPSZ][a-z]?$/.test(name) ? 'General_Category' : 'Script';
+  try {
+    return {
+      negated: (sign === 'P') !== (not === '^'),
+      ranges: [],
+      property: new RegExp(`\\p{${kind}=${name}}`, 'u'),
+    };
+  } catch {
+    throw refused(pattern, `${name} is no category or script of Unicode`);
+  }
+}
+
+function posixSet(reader: PatternReader): CharacterSet {
+  const [, not, name = ''] = take(reader, posixPattern) ?? [];
+  const isAnyCase = reader.options.includes('i') && (name === 'lower' || name === 'upper');
+  const property = posixClasses.get(isAnyCase ? 'alpha' : name);
+  if (property === undefined) throw refused(reader.pattern, 'a POSIX class is unknown');
+  return { negated: not === '^', ranges: [], property };
 }
 
 function readClass(reader: PatternReader): RegexNode {
@@ -269,7 +332,7 @@ function readClass(reader: PatternReader): RegexNode {
     sets.push({ negated: false, ranges: [[from, to]] });
   }
   reader.place++;
-  return { kind: 'set', sets, negated };
+  return setNode(reader, sets, negated);
 }
 
 function readClassItem(reader: PatternReader): number | CharacterSet {
@@ -281,8 +344,6 @@ function readClassItem(reader: PatternReader): number | CharacterSet {
     return 8;
   }
   const next = reader.pattern[reader.place + 1] ?? '';
-  if (sign === '[' && (next === ':' || next === '.' || next === '=')) {
-    throw refused(reader.pattern, 'POSIX classes are not offered');
-  }
+  if (sign === '[' && (next === ':' || next === '.' || next === '=')) return posixSet(reader);
   return readCodePoint(reader);
 }

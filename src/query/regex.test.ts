@@ -26,6 +26,9 @@ const patterns = fc.letrec<{ any: string; atom: string }>((tie) => ({
     ),
     tie('any').map((inner) => `(${inner})`),
     tie('any').map((inner) => `(?:${inner})`),
+    fc
+      .tuple(fc.constantFrom('=', '!', '<=', '<!'), tie('any'))
+      .map(([look, inner]) => `((?${look}${inner}))`),
   ),
   any: fc
     .array(
@@ -66,6 +69,19 @@ describe('a regular expression', () => {
     ['\\x{1f600}', '\u{1f600}', true],
     ['(?i)É', 'é', true],
     ['[]a]', ']', true],
+    ['^(?!draft)', 'draft 1', false],
+    ['^(?!draft)', 'no draft', true],
+    ['^(?=.a$)', '\u{1f600}a', true],
+    ['^[[:alpha:]][[:^alpha:]][[:cntrl:]]$', 'a1\n', true],
+    ['[[:punct:][:space:]]', 'a1', false],
+    ['(?i)[[:upper:]]', 'a', true],
+    ['^(?<year>\\d+)-(?P<month>\\d+)$', '2018-02', true],
+    ['(?i:a)b', 'Ab', true],
+    ['(?i:a)b', 'AB', false],
+    ['a(?i)b(?-i)c', 'aBc', true],
+    ['a(?i)b(?-i)c', 'aBC', false],
+    ['^\\p{Lu}\\PL\\p{Hangul}$', 'É1한', true],
+    ['(?i)\\p{Lu}', 'é', false],
     ['a{', 'a{', true],
     ['', '', true],
     ['a|', 'b', true],
@@ -89,14 +105,14 @@ describe('a regular expression', () => {
     'a{9999}',
     '\\',
     '\\1',
-    '\\p{L}',
-    '(?=a)',
-    '(?<n>a)',
+    '\\p{Nothing}',
+    '(?>a)',
+    '(?P=n)',
     '(?i',
     'a++',
     '[z-a]',
     '[a-\\d]',
-    '[[:alpha:]]',
+    '[[:nothing:]]',
     'a'.repeat(patternLengthMax + 1),
   ])('%j is refused', (pattern) => {
     expect(() => compileRegex(pattern)).toThrow('bad_arg');
@@ -104,18 +120,24 @@ describe('a regular expression', () => {
 
   it.each([
     '(a{900}){900}',
+    '(?=a{400}){400}',
     '(((((){1000}){1000}){1000}){1000}a{900}){1000}',
     '[abcdefghijklmnopqrstuvwxyz]{500}',
   ])('%j is refused for what it would cost', (pattern) => {
     expect(() => compileRegex(pattern)).toThrow('too complex');
   });
 
-  it.each(['(a+)+$', '^(a|a)*$', '^(a|aa)+$', 'a*a*a*a*a*a*a*a*b', '((){1000}){1000}b', '(.*)*x'])(
-    '%j, which has no end in an engine that goes back, ends',
-    (pattern) => {
-      expect(compileRegex(pattern)(`${'a'.repeat(2_000)}!`)).toBe(false);
-    },
-  );
+  it.each([
+    '(a+)+$',
+    '^(a|a)*$',
+    '^(a|aa)+$',
+    'a*a*a*a*a*a*a*a*b',
+    '((){1000}){1000}b',
+    '(.*)*x',
+    '(?=(a+)+$)',
+  ])('%j, which has no end in an engine that goes back, ends', (pattern) => {
+    expect(compileRegex(pattern)(`${'a'.repeat(2_000)}!`)).toBe(false);
+  });
 
   it('does not search a text that is longer than the limit', () => {
     expect(compileRegex('a')('a'.repeat(searchedLengthMax))).toBe(true);

@@ -5,6 +5,9 @@
  * other, and `(a+)+$` can take years. So this code follows all paths at once (Ken Thompson's method): a set of places in the
  * program moves along the text, and contains no place twice. The work is at most length of the program × length of the text,
  * and both are limited. The result only tells whether there is a match, not where.
+ *
+ * A look-around is a program of its own, which passes over the text once and notes where it matches. For a look-ahead it is
+ * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
 import { failure } from '../errors.ts';
@@ -13,6 +16,7 @@ import {
   type CharacterSet,
   parseRegex,
   type RegexNode,
+  type SetNode,
   wordCharacters,
 } from './regex-parser.ts';
 
@@ -22,7 +26,8 @@ const programWeightMax = 1_000;
 export const searchedLengthMax = 65_536;
 
 type Instruction =
-  | { readonly kind: 'set'; readonly sets: readonly CharacterSet[]; readonly negated: boolean }
+  | SetNode
+  | { readonly kind: 'look'; readonly program: Program; readonly negated: boolean }
   | { readonly kind: 'assertion'; readonly assertion: Assertion }
   /** Continue at all of these places. */
   | { readonly kind: 'fork'; readonly to: readonly number[] }
@@ -32,7 +37,9 @@ type Instruction =
 
 interface Program {
   readonly instructions: Instruction[];
-  weight: number;
+  readonly isBackwards: boolean;
+  /** Shared by all programs of a pattern. */
+  readonly total: { weight: number };
 }
 
 /**
@@ -40,17 +47,21 @@ interface Program {
  * @throws TercetError `bad_arg` when the pattern is malformed, too long or unsupported
  */
 export function compileRegex(pattern: string): (text: string) => boolean {
-  const { root, ignoreCase } = parseRegex(pattern);
-  const program: Program = { instructions: [], weight: 0 };
+  const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0 } });
+  return (text) => text.length <= searchedLengthMax && search(program, text, () => true);
+}
+
+function programOf(root: RegexNode, settings: Omit<Program, 'instructions'>): Program {
+  const program: Program = { ...settings, instructions: [] };
   emit(program, root);
   push(program, { kind: 'match' });
-  return (text) => text.length <= searchedLengthMax && search(program.instructions, text, ignoreCase);
+  return program;
 }
 
 /** Returns the place of the instruction. */
 function push(program: Program, instruction: Instruction): number {
-  program.weight += 1 + (instruction.kind === 'set' ? instruction.sets.length : 0);
-  if (program.weight > programWeightMax) {
+  program.total.weight += 1 + (instruction.kind === 'set' ? instruction.sets.length : 0);
+  if (program.total.weight > programWeightMax) {
     throw failure('bad_arg', 'Bad argument for operator $regex: the pattern is too complex');
   }
   return program.instructions.push(instruction) - 1;
@@ -62,8 +73,13 @@ function emit(program: Program, node: RegexNode): void {
     case 'assertion':
       push(program, node);
       return;
+    case 'look': {
+      const inner = programOf(node.part, { isBackwards: node.isAhead, total: program.total });
+      push(program, { kind: 'look', program: inner, negated: node.negated });
+      return;
+    }
     case 'sequence':
-      for (const part of node.parts) emit(program, part);
+      for (const part of program.isBackwards ? node.parts.toReversed() : node.parts) emit(program, part);
       return;
     case 'alternatives':
       emitAlternatives(program, node.parts);
@@ -107,65 +123,74 @@ function emitRepeat(program: Program, { part, min, max }: RegexNode & { readonly
   end.push(instructions.length);
 }
 
-/** The position of the search in the text. */
-interface Position {
-  readonly before: number | undefined;
-  readonly after: number | undefined;
-  /** Whether at most one line break is left. */
-  readonly isAtLastEnd: boolean;
+/** One pass of a program over a text. */
+interface Pass {
+  readonly instructions: readonly Instruction[];
+  readonly text: string;
+  /** By place: the last index of the text at which the place was entered, so that it is entered once there. */
+  readonly reached: Int32Array;
+  /** By place of a look-around: the result of {@link matchEnds}. */
+  readonly looks: (Uint8Array | undefined)[];
 }
 
-function search(program: readonly Instruction[], text: string, ignoreCase: boolean): boolean {
-  // `reached[place]` is the last step at which the place was entered, so a place is entered once a step.
-  const reached = new Int32Array(program.length).fill(-1);
+/** Calls `isEnough` with each index at which a match ends. Returns true as soon as that does. */
+function search(
+  { instructions, isBackwards }: Program,
+  text: string,
+  isEnough: (index: number) => boolean,
+): boolean {
+  const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
   let places: number[] = [];
-  let before: number | undefined;
-  let step = 0;
-  for (let index = 0; ; step++) {
-    const after = text.codePointAt(index);
-    const rest = text.length - index;
-    const position = { before, after, isAtLastEnd: rest === 0 || (rest === 1 && after === 10) };
-    const entered: number[] = [];
-    const entries = [...places, 0];
-    if (enterAll(program, entries, position, { reached, step, entered })) return true;
-    if (after === undefined) return false;
-    places = [];
-    const forms = ignoreCase ? caseForms(after) : [after];
-    for (const place of entered) {
-      if (accepts(program[place]!, forms)) places.push(place + 1);
-    }
-    before = after;
-    index += after > 0xffff ? 2 : 1;
+  for (let index = isBackwards ? text.length : 0; ; ) {
+    const waiting = enterAll(pass, [...places, 0], index);
+    const isMatch = pass.reached[instructions.length - 1] === index;
+    if (isMatch && isEnough(index)) return true;
+    const code = isBackwards ? codePointBefore(text, index) : text.codePointAt(index);
+    if (code === undefined) return false;
+    places = advanced(instructions, waiting, code);
+    index += (code > 0xffff ? 2 : 1) * (isBackwards ? -1 : 1);
   }
 }
 
-interface StepState {
-  readonly reached: Int32Array;
-  readonly step: number;
-  /** Places that wait for the next character. */
-  readonly entered: number[];
+/** Has a 1 for each index of the text at which a match ends. */
+function matchEnds(program: Program, text: string): Uint8Array {
+  const ends = new Uint8Array(text.length + 1);
+  search(program, text, (index) => {
+    ends[index] = 1;
+    return false;
+  });
+  return ends;
 }
 
-/** Follows forks and assertions from the given places. Returns true if that reaches the end of the program. */
+function codePointBefore(text: string, index: number): number | undefined {
+  const pair = text.codePointAt(index - 2) ?? 0;
+  return pair > 0xffff ? pair : text.codePointAt(index - 1);
+}
+
+/** Follows forks and assertions from the given places. Returns the places that wait for the next character. */
 function enterAll(
-  program: readonly Instruction[],
+  { instructions, looks, reached, text }: Pass,
   stack: number[],
-  position: Position,
-  state: StepState,
-): boolean {
+  index: number,
+): readonly number[] {
+  const waiting: number[] = [];
   while (stack.length > 0) {
     const place = stack.pop()!;
-    if (state.reached[place] === state.step) continue;
-    state.reached[place] = state.step;
-    const instruction = program[place]!;
+    if (reached[place] === index) continue;
+    reached[place] = index;
+    const instruction = instructions[place]!;
     switch (instruction.kind) {
       case 'match':
-        return true;
+        break;
       case 'set':
-        state.entered.push(place);
+        waiting.push(place);
         break;
       case 'assertion':
-        if (holds(instruction.assertion, position)) stack.push(place + 1);
+        if (holds(instruction.assertion, text, index)) stack.push(place + 1);
+        break;
+      case 'look':
+        looks[place] ??= matchEnds(instruction.program, text);
+        if ((looks[place][index] === 1) !== instruction.negated) stack.push(place + 1);
         break;
       case 'fork':
         stack.push(...instruction.to);
@@ -174,17 +199,19 @@ function enterAll(
         stack.push(place + 1, ...instruction.end);
     }
   }
-  return false;
+  return waiting;
 }
 
-function holds(assertion: Assertion, { before, after, isAtLastEnd }: Position): boolean {
+function holds(assertion: Assertion, text: string, index: number): boolean {
+  const before = text.codePointAt(index - 1);
+  const after = text.codePointAt(index);
   switch (assertion) {
     case 'text_start':
       return before === undefined;
     case 'text_end':
       return after === undefined;
     case 'last_line_end':
-      return isAtLastEnd;
+      return after === undefined || (after === 10 && index === text.length - 1);
     case 'line_start':
       return before === undefined || before === 10;
     case 'line_end':
@@ -200,13 +227,27 @@ function isWord(code: number | undefined): boolean {
   return code !== undefined && contains(wordCharacters, code);
 }
 
-function accepts(instruction: Instruction, forms: readonly number[]): boolean {
-  if (instruction.kind !== 'set') return false;
-  return forms.some((code) => instruction.sets.some((set) => contains(set, code))) !== instruction.negated;
+/** The places behind those that accept a character. */
+function advanced(instructions: readonly Instruction[], waiting: readonly number[], code: number): number[] {
+  const places: number[] = [];
+  let forms: readonly number[] | undefined;
+  for (const place of waiting) {
+    const { ignoreCase, negated, sets } = instructions[place] as SetNode;
+    const isIn = sets.some((set) => {
+      // As in PCRE, the option `i` leaves properties alone.
+      if (!ignoreCase || set.property !== undefined) return contains(set, code);
+      forms ??= caseForms(code);
+      return forms.some((form) => contains(set, form));
+    });
+    if (isIn !== negated) places.push(place + 1);
+  }
+  return places;
 }
 
-function contains(set: CharacterSet, code: number): boolean {
-  return set.ranges.some(([from, to]) => code >= from && code <= to) !== set.negated;
+function contains({ negated, property, ranges }: CharacterSet, code: number): boolean {
+  const isIn =
+    property?.test(String.fromCodePoint(code)) ?? ranges.some(([from, to]) => code >= from && code <= to);
+  return isIn !== negated;
 }
 
 function caseForms(code: number): readonly number[] {
