@@ -1,10 +1,10 @@
 /**
  * CouchDB's order of JSON values: null, false, true, numbers, strings, arrays, objects.
  *
- * Strings are in the order of Unicode's root collation (a < B < c), so every node sorts alike, whatever its language. Strings
- * that are equal in that order are compared by code units, so different strings are never equal. Objects are compared member by
- * member, in the order of their names. CouchDB uses the order in which members were written, which Tercet does not keep,
- * because it stores canonical JSON.
+ * Strings are in the order of Unicode's root collation (a < B < c), so every node sorts alike, whatever its language. Different
+ * strings can be equal in that order, such as ü written as one character and as two. Objects are compared member by member, in
+ * the order of their names. CouchDB uses the order in which members were written, which Tercet does not keep, because it stores
+ * canonical JSON.
  */
 
 /** Made when it is first needed: many nodes never sort, and would start later for it. */
@@ -14,15 +14,29 @@ let inCollation = (a: string, b: string): number => {
   return inCollation(a, b);
 };
 
-/** Negative when `a` comes first, 0 when both are the same value. Both values come from JSON.parse. */
+/** The order of the values: ids of documents are ordered by code units. */
+export type ValueOrder = 'collated' | 'code_units';
+
+type CompareTexts = (a: string, b: string) => number;
+
+/** The order of selectors and indexes: negative when `a` comes first. Both values come from JSON.parse. */
+export function compareCollated(a: unknown, b: unknown): number {
+  return compare(a, b, collateTexts);
+}
+
+/** As {@link compareCollated}, but 0 only for the same value: code units decide between strings that collate alike. */
 export function compareValues(a: unknown, b: unknown): number {
+  return compare(a, b, compareTexts);
+}
+
+function compare(a: unknown, b: unknown, texts: CompareTexts): number {
   const rank = rankOf(a);
   const order = rank - rankOf(b);
   if (order !== 0) return order;
   if (typeof a === 'number') return a - (b as number);
-  if (typeof a === 'string') return compareTexts(a, b as string);
-  if (Array.isArray(a)) return compareArrays(a, b as readonly unknown[]);
-  if (typeof a === 'object' && a !== null) return compareObjects(a, b as object);
+  if (typeof a === 'string') return texts(a, b as string);
+  if (Array.isArray(a)) return compareArrays(a, b as readonly unknown[], texts);
+  if (typeof a === 'object' && a !== null) return compareObjects(a, b as object, texts);
   return 0;
 }
 
@@ -44,32 +58,29 @@ function rankOf(value: unknown): number {
   }
 }
 
-/** As {@link compareValues}, but strings that differ only in code units are equal, as they are in an index. */
-export function compareAsIndexed(a: unknown, b: unknown): number {
-  const areTexts = typeof a === 'string' && typeof b === 'string';
-  return areTexts ? inCollation(a, b) : compareValues(a, b);
+function collateTexts(a: string, b: string): number {
+  return a === b ? 0 : inCollation(a, b);
 }
 
 function compareTexts(a: string, b: string): number {
-  if (a === b) return 0;
-  return inCollation(a, b) || compareCodeUnits(a, b);
+  return collateTexts(a, b) || compareCodeUnits(a, b);
 }
 
-function compareArrays(a: readonly unknown[], b: readonly unknown[]): number {
+function compareArrays(a: readonly unknown[], b: readonly unknown[], texts: CompareTexts): number {
   for (let i = 0; i < a.length && i < b.length; i++) {
-    const order = compareValues(a[i], b[i]);
+    const order = compare(a[i], b[i], texts);
     if (order !== 0) return order;
   }
   return a.length - b.length;
 }
 
-function compareObjects(a: object, b: object): number {
+function compareObjects(a: object, b: object, texts: CompareTexts): number {
   const membersOfA = Object.entries(a).sort(byName);
   const membersOfB = Object.entries(b).sort(byName);
   for (let i = 0; i < membersOfA.length && i < membersOfB.length; i++) {
     const [nameInA, valueInA] = membersOfA[i]!;
     const [nameInB, valueInB] = membersOfB[i]!;
-    const order = compareTexts(nameInA, nameInB) || compareValues(valueInA, valueInB);
+    const order = texts(nameInA, nameInB) || compare(valueInA, valueInB, texts);
     if (order !== 0) return order;
   }
   return membersOfA.length - membersOfB.length;

@@ -1,8 +1,9 @@
 /** The operators of Mango selectors that test a single value. */
 
-import { isJsonObject, isPlainValue } from '../document/json-values.ts';
+import { isJsonObject } from '../document/json-values.ts';
 import { failure, type TercetError } from '../errors.ts';
-import { compareCodeUnits, compareValues } from './collation.ts';
+import { collatedSet } from './collated-set.ts';
+import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from './collation.ts';
 import { compileRegex } from './regex.ts';
 
 /** Called only for fields that exist. */
@@ -15,12 +16,8 @@ type Compare = (a: unknown, b: unknown) => number;
  * @param order `code_units` for document ids, which the store keeps in that order
  * @throws TercetError `bad_arg`
  */
-export function valueOperator(
-  name: string,
-  argument: unknown,
-  order: 'collated' | 'code_units',
-): ValueMatcher | undefined {
-  const compare: Compare = order === 'collated' ? compareValues : compareIds;
+export function valueOperator(name: string, argument: unknown, order: ValueOrder): ValueMatcher | undefined {
+  const compare: Compare = order === 'collated' ? compareCollated : compareIds;
   switch (name) {
     case '$eq':
       return (value) => compare(value, argument) === 0;
@@ -35,9 +32,9 @@ export function valueOperator(
     case '$gte':
       return (value) => compare(value, argument) >= 0;
     case '$in':
-      return includedIn(listArgument(name, argument));
+      return includedIn(listArgument(name, argument), order);
     case '$nin': {
-      const isIncluded = includedIn(listArgument(name, argument));
+      const isIncluded = includedIn(listArgument(name, argument), order);
       return (value) => !isIncluded(value);
     }
     case '$all':
@@ -65,8 +62,9 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
       return (value) => typeof value === 'string' && matches(value);
     }
     case '$beginsWith': {
-      const prefix = textArgument(name, argument);
-      return (value) => typeof value === 'string' && value.startsWith(prefix);
+      if (typeof argument !== 'string')
+        throw failure('invalid_operator', `Invalid operator: ${name} needs a text`);
+      return (value) => typeof value === 'string' && value.startsWith(argument);
     }
     default:
       return undefined;
@@ -83,16 +81,17 @@ function compareIds(id: unknown, other: unknown): number {
 }
 
 /** For an array, one of its elements has to be in the list. */
-function includedIn(list: readonly unknown[]): ValueMatcher {
-  // Different strings are never equal, so plain values can be looked up in a set.
-  const plain = new Set(list.filter(isPlainValue));
-  const others = list.filter((item) => !isPlainValue(item));
-  const isIncluded = (value: unknown): boolean =>
-    isPlainValue(value) ? plain.has(value) : others.some((item) => compareValues(value, item) === 0);
+function includedIn(list: readonly unknown[], order: ValueOrder): ValueMatcher {
+  const isIncluded = order === 'collated' ? collatedSet(list) : exactSet(list);
   return (value) => (Array.isArray(value) ? value.some(isIncluded) : isIncluded(value));
 }
 
-/** `[[1,2]]` also matches a value that is `[1,2]` itself. */
+function exactSet(list: readonly unknown[]): ValueMatcher {
+  const items = new Set(list);
+  return (value) => items.has(value);
+}
+
+/** `[[1,2]]` also matches a value that is `[1,2]` itself. As in CouchDB, this operator alone compares texts exactly. */
 function containingAll(list: readonly unknown[]): ValueMatcher {
   const whole = list.length === 1 && Array.isArray(list[0]) ? list[0] : undefined;
   return (value) => {

@@ -108,8 +108,8 @@ function compileOperator(name: string, argument: unknown, context: Context): Mat
   const { path, negated } = context;
   if (name === '$exists') {
     if (typeof argument !== 'boolean') throw badArgument(name, argument);
-    const wanted = argument !== negated;
-    return (document) => (valueAt(document, path) !== undefined) === wanted;
+    if (argument === negated) return (document) => isMissing(document, path);
+    return (document) => valueAt(document, path) !== undefined;
   }
   const isId = path.length === 1 && path[0] === '_id';
   const holds = quantifier(name, argument) ?? valueOperator(name, argument, isId ? 'code_units' : 'collated');
@@ -118,6 +118,17 @@ function compileOperator(name: string, argument: unknown, context: Context): Mat
     const value = valueAt(document, path);
     return value !== undefined && holds(value) !== negated;
   };
+}
+
+/** As in CouchDB, only an object can lack a field: `a.b` is neither present nor missing where `a` is null, a text or a list. */
+function isMissing(document: unknown, path: readonly string[]): boolean {
+  let value = document;
+  for (const part of path) {
+    const inner = valueAt(value, [part]);
+    if (inner === undefined) return isJsonObject(value);
+    value = inner;
+  }
+  return false;
 }
 
 /** Operators whose argument is a selector for the elements of the value. */

@@ -12,7 +12,7 @@
 
 import { canonicalJson } from '../../document/canonical-json.ts';
 import { isJsonObject, isPlainValue, type JsonObject } from '../../document/json-values.ts';
-import { compareAsIndexed, compareCodeUnits, compareValues } from '../collation.ts';
+import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from '../collation.ts';
 import { conditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
@@ -23,9 +23,6 @@ export interface Interval {
 
 /** In order, without overlaps. Empty: no value fits. */
 export type Intervals = readonly Interval[];
-
-/** The order of the values: ids of documents are ordered by code units. */
-export type ValueOrder = 'collated' | 'code_units';
 
 type Compare = (a: unknown, b: unknown) => number;
 
@@ -153,7 +150,7 @@ function asStored(value: unknown): unknown {
 }
 
 function comparing(order: ValueOrder): Compare {
-  if (order === 'collated') return compareAsIndexed;
+  if (order === 'collated') return compareCollated;
   return (a, b) =>
     typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b);
 }

@@ -1,0 +1,37 @@
+/** Finds a value in a long list, where texts that collate alike count as equal, without comparing it with each item. */
+
+import { isPlainValue } from '../document/json-values.ts';
+import { compareCollated } from './collation.ts';
+
+/** Two different texts of these characters never collate alike. */
+const printableAscii = /^[ -~]*$/;
+
+export function collatedSet(list: readonly unknown[]): (value: unknown) => boolean {
+  const plain = new Set(list.filter(isPlainValue));
+  const texts = [...plain].filter((item) => typeof item === 'string');
+  const inAscii = searchOf(texts.filter((text) => printableAscii.test(text)));
+  const inOtherTexts = searchOf(texts.filter((text) => !printableAscii.test(text)));
+  const inNested = searchOf(list.filter((item) => !isPlainValue(item)));
+  return (value) => {
+    if (!isPlainValue(value)) return inNested(value);
+    if (plain.has(value)) return true;
+    if (typeof value !== 'string') return false;
+    return inOtherTexts(value) || (!printableAscii.test(value) && inAscii(value));
+  };
+}
+
+/** A binary search. The first call sorts the items, because most queries never make one. */
+function searchOf(items: readonly unknown[]): (value: unknown) => boolean {
+  let sorted: readonly unknown[] | undefined;
+  return (value) => {
+    sorted ??= items.toSorted(compareCollated);
+    for (let low = 0, high = sorted.length; low < high; ) {
+      const middle = (low + high) >> 1;
+      const order = compareCollated(sorted[middle], value);
+      if (order === 0) return true;
+      if (order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return false;
+  };
+}
