@@ -6,7 +6,7 @@
  * The code is a text, for the engine in the sandbox. It saves the built-in functions that it needs before users' code runs,
  * because that code may replace them. The host treats every returned text like any other untrusted input.
  */
-export const harness = String.raw`(function () {
+export const harness = String.raw`(function (localize) {
   'use strict';
   const { parse, stringify } = JSON;
   const { freeze, keys } = Object;
@@ -75,6 +75,48 @@ export const harness = String.raw`(function () {
     return module.exports;
   };
 
+  const functionHead = /(?<![\w$.])function(?:\s+([\w$\u0080-\uffff]+))?(?=\s*\()/g;
+
+  // The functions that a source declares at its top level. Each text that looks like the head of a function gets a name of its
+  // own. The engine hoists only real declarations, so their names are defined before any of the source has run.
+  const declaredIn = (source) => {
+    const heads = [];
+    const renamed = source.replace(functionHead, (_, name, at) => {
+      heads.push({ at, name });
+      return 'function $at' + at;
+    });
+    const types = evaluate('(function () { return [' + heads.map(({ at }) => 'typeof $at' + at) + '];' + renamed + '\n})')();
+    return heads.filter((_, place) => types[place] === 'function');
+  };
+
+  // Gives the value of a program's last statement. Other functions of the design document do not see its variables.
+  const run = evaluate('(function () { return eval(arguments[0]); })');
+
+  // As in CouchDB, a source may have helpers and variables beside its function, which is declared without a name.
+  const functionOfProgram = (source) => {
+    const declared = declaredIn(source);
+    const main = declared.findLast(({ name }) => name === undefined);
+    if (main !== undefined) {
+      const end = main.at + 'function'.length;
+      return run(source.slice(0, end) + ' $main' + source.slice(end) + '\n;$main');
+    }
+    const value = run(source);
+    return typeof value === 'function' || declared.length === 0 ? value : run(source + '\n;' + declared.at(-1).name);
+  };
+
+  const functionOf = (source) => {
+    let expression = source.trim();
+    while (expression.endsWith(';')) expression = expression.slice(0, -1).trimEnd();
+    try {
+      const value = evaluate('(' + expression + '\n)');
+      if (typeof value === 'function') return value;
+    } catch (error) {
+      // A mistake in the source shows again when it is read as a program.
+      if (error instanceof InternalError) throw error;
+    }
+    return functionOfProgram(source);
+  };
+
   globalThis.emit = (key, value) => {
     rows += (rows === '' ? '[' : ',[') + text(key) + ',' + text(value) + ']';
     rowCount += 1;
@@ -94,11 +136,13 @@ export const harness = String.raw`(function () {
       library = parse(libraryText);
     },
 
+    supplement(code) {
+      evaluate(code)(localize);
+    },
+
     // Gives the function's number.
     compile(source) {
-      let expression = source.trim();
-      while (expression.endsWith(';')) expression = expression.slice(0, -1).trimEnd();
-      const compiled = evaluate('(' + expression + '\n)');
+      const compiled = functionOf(source);
       if (typeof compiled !== 'function') throw new SyntaxError('it is no function');
       functions[functions.length] = compiled;
       return functions.length - 1;
@@ -178,4 +222,4 @@ export const harness = String.raw`(function () {
       return text(passed);
     },
   };
-})()`;
+})`;

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { FunctionFault, functionLimits, loadEngine, Sandbox } from './sandbox.ts';
 
 const engine = await loadEngine();
@@ -8,6 +8,7 @@ const open = new Set<Sandbox>();
 afterEach(() => {
   for (const sandbox of open) sandbox.close();
   open.clear();
+  vi.unstubAllEnvs();
 });
 
 function openSandbox(library: unknown = {}): Sandbox {
@@ -153,5 +154,70 @@ describe('A function that hurts', () => {
     const fault = faultOf(() => openSandbox().compile(source));
     expect(fault.kind).toBe('compilation');
     expect(fault.message).toMatch(message);
+  });
+});
+
+describe('The source of a function', () => {
+  it.each([
+    'function (doc) { emit(1); }; // function (other) {}',
+    'var k = 1; function (doc) { emit(k); }',
+    'const k = 1\nfunction (doc) { [k].forEach(function (one) { emit(one); }); }',
+    'function one() { return function () { return 1; }; } function (doc) { emit(one()()); }',
+    'function (doc) { emit(one()); } function one() { return 1; }',
+    'function one() { return 1; } function map(doc) { emit(one()); }',
+    'function one() { return 1; }; (doc) => emit(one())',
+    '"use strict"; var text = "function ("; function (doc) { emit(text.length - 9); } /* } */',
+  ])('may be %j', (source) => {
+    expect(mapped(source, [{}])).toEqual([[[1, null]]]);
+  });
+
+  it('keeps its variables from other functions', () => {
+    const sandbox = openSandbox();
+    const [first] = [1, 2].map((k) => sandbox.compile(`var k = ${k}; function () { emit(k); }`));
+    expect(sandbox.call('map', first!, '[{}]', 10)).toBe('[[[1,null]]]');
+  });
+
+  it('is refused with the line of its mistake', () => {
+    const fault = faultOf(() => openSandbox().compile('var k;\nfunction (doc) {\n  emit(1 1);\n}'));
+    expect(fault.message).toContain('line 3');
+  });
+});
+
+describe('On a machine in Seoul', () => {
+  it.each([
+    ['new Date("2018-06-14T20:00:00Z").getDate()', 14],
+    ['[new Date(1970, 0, 1).getTime(), Date.parse("1970-01-01T00:00")]', [0, 0]],
+    [
+      '[new Date("2018-02-30"), Date.parse("2018-04-31T10:00Z"), new Date("2016-02-29").getDate()]',
+      [null, null, 29],
+    ],
+    ['[new Date() instanceof Date, new Date().constructor === Date, typeof Date()]', [true, true, 'string']],
+    [
+      '/(\\d+)(x)?/.test("a12b") && [RegExp.$1, RegExp.$2, RegExp["$`"], RegExp.rightContext]',
+      ['12', '', 'a', 'b'],
+    ],
+    ['"a1b2".replace(/(\\d)/g, () => RegExp.$1 * 2)', 'a2b4'],
+    ['"a1b2".replace(/(\\d)/g, "") + RegExp.$1', 'ab2'],
+    ['["é", "f", "e"].sort((a, b) => a.localeCompare(b))', ['e', 'é', 'f']],
+    ['["10", "9"].sort(new Intl.Collator("en", { numeric: true }).compare)', ['9', '10']],
+    ['[(1234.5).toLocaleString(), [1234.5].toLocaleString("de")]', ['1,234.5', '1.234,5']],
+    ['new Date(0).toLocaleString("en-US", { month: "long" })', 'January'],
+    ['new Date(0).toLocaleString()', '1/1/1970, 12:00:00 AM'],
+    ['new Date(0).toLocaleTimeString("de", { timeZone: "Europe/Berlin" })', '01:00:00'],
+    ['"I".toLocaleLowerCase("tr")', 'ı'],
+  ])('%s is %j', (expression, value) => {
+    vi.stubEnv('TZ', 'Asia/Seoul');
+    expect(new Date(0).getHours()).toBe(9);
+    const rows = [[[value, null]]];
+    expect(mapped(`function () { emit(${expression}); }`, [{}])).toEqual(rows);
+    expect(mapped('() => emit(require("a").value)', [{}], { a: `exports.value = ${expression}` })).toEqual(
+      rows,
+    );
+  });
+
+  it('a wrong language is an error of the function', () => {
+    expect(mapped('() => emit((1).toLocaleString("no such"))', [{}])).toEqual([
+      { error: expect.stringContaining('RangeError') },
+    ]);
   });
 });

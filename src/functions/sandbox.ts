@@ -1,6 +1,6 @@
 /**
- * Runs users' functions in a separate engine (QuickJS as WebAssembly), which has no access to the node, with limits on time,
- * memory and stack.
+ * Runs users' functions in a separate engine (QuickJS as WebAssembly), with limits on time, memory and stack. The engine
+ * reaches nothing of the node but locales.ts.
  *
  *     const sandbox = new Sandbox(await loadEngine(), { limits: functionLimits, library: design });
  *     const map = sandbox.compile('function (doc) { emit(doc.year, 1); }');
@@ -19,6 +19,8 @@ import {
   type QuickJSWASMModule,
 } from 'quickjs-emscripten-core';
 import { harness } from './harness.ts';
+import { localize } from './locales.ts';
+import { supplementsFor } from './supplements.ts';
 
 export interface FunctionLimits {
   readonly timeMsMax: number;
@@ -54,7 +56,11 @@ export interface SandboxOptions {
   readonly library: unknown;
 }
 
+/** Only for threads that run functions: it changes `Date` of the calling thread. */
 export function loadEngine(): Promise<QuickJSWASMModule> {
+  // Functions run in UTC, so that a view has the same rows on every node. The engine learns its time zone from this method alone,
+  // and Node.js cannot give a thread a time zone of its own.
+  Date.prototype.getTimezoneOffset = () => 0;
   return newQuickJSWASMModuleFromVariant(import('@jitl/quickjs-wasmfile-release-sync'));
 }
 
@@ -63,6 +69,7 @@ export class Sandbox {
   readonly #runtime: QuickJSRuntime;
   readonly #context: QuickJSContext;
   readonly #calls: QuickJSHandle;
+  readonly #supplements = new Set<string>();
   #deadline = Number.POSITIVE_INFINITY;
 
   constructor(engine: QuickJSWASMModule, { library, limits }: SandboxOptions) {
@@ -74,12 +81,15 @@ export class Sandbox {
     // The engine does not count typed arrays towards its memory limit, so they are switched off; functions of documents do not
     // need them.
     this.#context = this.#runtime.newContext({ intrinsics: { ...DefaultIntrinsics, TypedArrays: false } });
-    this.#calls = this.#context.unwrapResult(this.#context.evalCode(harness, 'harness.js'));
-    this.#call('use', [JSON.stringify(library)], 'thrown');
+    this.#calls = startHarness(this.#context);
+    const libraryText = JSON.stringify(library);
+    this.#call('use', [libraryText], 'thrown');
+    this.#supplement(libraryText);
   }
 
   /** Returns a number for {@link call}. @throws FunctionFault `compilation` */
   compile(source: string): number {
+    this.#supplement(source);
     return Number(this.#call('compile', [source], 'compilation'));
   }
 
@@ -92,6 +102,13 @@ export class Sandbox {
     this.#calls.dispose();
     this.#context.dispose();
     this.#runtime.dispose();
+  }
+
+  #supplement(text: string): void {
+    for (const code of supplementsFor(text)) {
+      if (!this.#supplements.has(code)) this.#call('supplement', [code], 'compilation');
+      this.#supplements.add(code);
+    }
   }
 
   #call(name: string, values: readonly (string | number | boolean)[], kind: FaultKind): string {
@@ -126,6 +143,20 @@ export class Sandbox {
       return new FunctionFault('memory', `it takes more than ${megabytes} MB of memory`);
     }
     return new FunctionFault(kind, lineNumber === undefined ? text : `${text} (line ${String(lineNumber)})`);
+  }
+}
+
+/** Returns the object with the calls of the harness. */
+function startHarness(context: QuickJSContext): QuickJSHandle {
+  const start = context.unwrapResult(context.evalCode(harness, 'harness.js'));
+  const ask = context.newFunction('localize', (question) =>
+    context.newString(localize(context.getString(question))),
+  );
+  try {
+    return context.unwrapResult(context.callFunction(start, context.undefined, ask));
+  } finally {
+    start.dispose();
+    ask.dispose();
   }
 }
 
