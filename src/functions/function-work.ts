@@ -1,5 +1,6 @@
 /** Runs validations and filters of design documents inside of their thread. Each design document has its own sandbox. */
 
+import type { JsonObject } from '../document/json-values.ts';
 import { functionName, notCompiled } from './function-names.ts';
 import {
   type FunctionPath,
@@ -12,6 +13,7 @@ import {
   type Verdicts,
 } from './questions.ts';
 import { FunctionFault, type FunctionLimits, type loadEngine, Sandbox } from './sandbox.ts';
+import { type SelectorValidation, selectorValidation } from './selector-validation.ts';
 
 /** Most open sandboxes. A function may fill the memory of its own one up to the limit. */
 const designsMax = 64;
@@ -23,6 +25,7 @@ type GiveSign = (sign: unknown) => void;
 
 interface Design extends LearnedDesign {
   readonly content: unknown;
+  readonly bySelector: SelectorValidation | undefined;
   /** Opened by the first call. */
   sandbox: Sandbox | undefined;
   /** By path: the function's number in the sandbox, or the reason why it does not compile. */
@@ -61,8 +64,17 @@ export class FunctionWork {
   #learn(designs: readonly LearnedDesign[]): void {
     for (const { digest, id, text } of designs) {
       if (this.#designs.has(digest)) continue;
-      const content: unknown = JSON.parse(text);
-      this.#designs.set(digest, { digest, id, text, content, sandbox: undefined, functions: new Map() });
+      const content = JSON.parse(text) as JsonObject;
+      const bySelector = selectorValidation(id, content);
+      this.#designs.set(digest, {
+        digest,
+        id,
+        text,
+        content,
+        bySelector,
+        sandbox: undefined,
+        functions: new Map(),
+      });
     }
     const needed = new Set(designs.map(({ digest }) => digest));
     for (const [digest, design] of this.#designs) {
@@ -114,13 +126,19 @@ export class FunctionWork {
   ): ToldFailure | undefined {
     for (const design of designs) {
       giveSign?.(design.id);
-      const answer = this.#call(design, validationPath, (sandbox, number) =>
-        sandbox.call('validate', number, text),
-      );
-      if (typeof answer !== 'string') return answer;
-      if (answer !== '') return refusalOf(design, answer);
+      const refusal =
+        design.bySelector === undefined ? this.#byFunction(design, text) : design.bySelector(text);
+      if (refusal !== undefined) return refusal;
     }
     return undefined;
+  }
+
+  #byFunction(design: Design, text: string): ToldFailure | undefined {
+    const answer = this.#call(design, validationPath, (sandbox, number) =>
+      sandbox.call('validate', number, text),
+    );
+    if (typeof answer !== 'string') return answer;
+    return answer === '' ? undefined : refusalOf(design, answer);
   }
 
   #filter(

@@ -30,7 +30,7 @@ export function builtInReducer(source: string): Reducer | undefined {
   const [name = ''] = /^_[a-z]+(?:_[a-z0-9]+)*/.exec(source) ?? [];
   const rank = /^_(top|bottom)_([1-9]\d{0,5})$/.exec(name);
   if (rank !== null) return ranking(name, Number(rank[2]), rank[1] === 'top' ? -1 : 1);
-  return builtIn.find((reducer) => reducer.name === name);
+  return builtIn.find((reducer) => source.startsWith(reducer.name));
 }
 
 const count: Reducer = {

@@ -4,6 +4,8 @@
  */
 
 import { failure } from '../../errors.ts';
+import { builtInReducer } from '../../query/built-in-reduces.ts';
+import { compileSelector } from '../../query/selector.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
@@ -15,7 +17,6 @@ type Kind = 'array' | 'boolean' | 'object' | 'string';
 const kinds: readonly (readonly [way: string, allowed: readonly Kind[]])[] = [
   ['language', ['string']],
   ['rewrites', ['array', 'string']],
-  ['validate_doc_update', ['string']],
   ['options', ['object']],
   ...['include_design', 'local_seq', 'partitioned'].map((name) => [`options.${name}`, ['boolean']] as const),
   ...['filters', 'lists', 'shows', 'updates'].flatMap((name) => [
@@ -25,9 +26,6 @@ const kinds: readonly (readonly [way: string, allowed: readonly Kind[]])[] = [
   ['views', ['object']],
   ['views.*', ['object']],
 ];
-
-/** CouchDB's built-in reduce functions. `_top_N` and `_bottom_N` carry a number. */
-const reducePattern = /^_(?:sum|count|stats|approx_count_distinct|first|last|(?:top|bottom)_\d+$)/;
 
 /**
  * Refuses a design document that no database could use. Returns undefined at once for ordinary documents.
@@ -48,9 +46,13 @@ function requireMembers(body: JsonObject): void {
   if (member(asObject(member(body, 'options') ?? {}), 'partitioned') === true) {
     throw failure('invalid_design_doc', 'partitioned option cannot be true in a non-partitioned database.');
   }
+  const isMango = member(body, 'language') === 'query';
+  requireKind(body, ['validate_doc_update'], isMango ? ['object', 'string'] : ['string']);
+  const validation = member(body, 'validate_doc_update');
+  if (typeof validation === 'object') compileSelector(validation);
   const views = asObject(member(body, 'views') ?? {});
   // Mango's indexes are stored as views whose map is an object.
-  const mapKind = member(body, 'language') === 'query' ? 'object' : 'string';
+  const mapKind = isMango ? 'object' : 'string';
   for (const [name, view] of Object.entries(views)) {
     if (name !== 'lib') requireView(name, view as JsonObject, mapKind);
   }
@@ -63,8 +65,12 @@ function requireView(name: string, view: JsonObject, mapKind: Kind): void {
   requireKind(view, ['map'], [mapKind], `views.${name}.`);
   requireKind(view, ['reduce'], ['string'], `views.${name}.`);
   const reduce = member(view, 'reduce');
-  if (typeof reduce === 'string' && reduce.startsWith('_') && !reducePattern.test(reduce)) {
-    throw failure('invalid_design_doc', `\`${reduce}\` is not a supported reduce function.`);
+  if (typeof reduce === 'string' && reduce.startsWith('_') && builtInReducer(reduce) === undefined) {
+    const isRank = /^_(?:top|bottom)_/.test(reduce);
+    throw failure(
+      'invalid_design_doc',
+      isRank ? 'invalid rank reducer' : `\`${reduce}\` is not a supported reduce function.`,
+    );
   }
 }
 

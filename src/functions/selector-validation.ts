@@ -1,0 +1,32 @@
+/**
+ * A `validate_doc_update` that is a selector, in a design document of the language `query`. A write passes if it matches:
+ *
+ *     {"newDoc": {"title": {"$type": "string"}}, "$or": [{"oldDoc": null}, {"oldDoc.locked": false}]}
+ */
+
+import type { JsonObject } from '../document/json-values.ts';
+import { TercetError } from '../errors.ts';
+import { compileSelector } from '../query/selector.ts';
+import { notCompiled } from './function-names.ts';
+import type { ToldFailure } from './questions.ts';
+
+/** Takes the arguments of a validation as a JSON array. Undefined accepts the write. */
+export type SelectorValidation = (text: string) => ToldFailure | undefined;
+
+/** Undefined: the design document has no such selector. */
+export function selectorValidation(id: string, design: JsonObject): SelectorValidation | undefined {
+  const { language, validate_doc_update: selector } = design;
+  if (language !== 'query' || typeof selector !== 'object') return undefined;
+  try {
+    const matches = compileSelector(selector);
+    return (text) => {
+      const [newDoc, oldDoc] = JSON.parse(text) as readonly unknown[];
+      return matches({ newDoc, oldDoc }) ? undefined : { code: 'forbidden', reason: 'document is not valid' };
+    };
+  } catch (error) {
+    if (!(error instanceof TercetError)) throw error;
+    // A replicated design document is stored without a check.
+    const reason = `${notCompiled(['validate_doc_update'], error.reason)} (${id})`;
+    return () => ({ code: 'compilation_error', reason });
+  }
+}
