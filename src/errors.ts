@@ -89,6 +89,7 @@ const table = {
   precondition_failed: { status: 412, error: 'precondition_failed', reason: 'A precondition was not met.' },
   too_large: { status: 413, error: 'too_large', reason: 'The request entity is too large.' },
   document_too_large: { status: 413, error: 'document_too_large', reason: 'The document is too large.' },
+  temporary_view: { status: 410, error: 'gone', reason: 'Temporary views are not supported in CouchDB' },
   bad_content_type: {
     status: 415,
     error: 'bad_content_type',

@@ -43,7 +43,7 @@ import {
   showRevisionsLimit,
   showSecurity,
 } from './endpoints/settings.ts';
-import { describeViews, queryView } from './endpoints/views.ts';
+import { describeViews, queryView, refuseTemporaryView } from './endpoints/views.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import { explain } from './mango/explain.ts';
 import { find } from './mango/find.ts';
@@ -192,7 +192,7 @@ export const routes: Routes = {
     ['_explain', database('list', { POST: explain })],
     ['_index', database('list', { GET: listIndexes, POST: postIndex, DELETE: deleteIndex })],
     ['_partition', partitions],
-    ['_temp_view', gone],
+    ['_temp_view', database('document', { GET: refuseTemporaryView, POST: refuseTemporaryView })],
     ['_shards', gone],
     ['_sync_shards', gone],
   ]),

@@ -11,11 +11,18 @@ import type { IndexedPlace } from '../database/index-feed.ts';
 import { parseFieldPath, valueAt } from '../document/field-paths.ts';
 import { failure } from '../errors.ts';
 import { FunctionFault, type FunctionLimits, loadEngine, Sandbox } from '../functions/sandbox.ts';
+import { supplementsFor } from '../functions/supplements.ts';
 import { builtInReducer, type Reducer } from '../query/built-in-reduces.ts';
 import { compileSelector } from '../query/selector.ts';
 import { SortKeys } from '../query/sort-key.ts';
 import { TextOrder } from '../query/text-order.ts';
-import type { IndexDefinition, IndexFigures, IndexReduce, RowQuery } from '../services/indexes.ts';
+import type {
+  IndexDefinition,
+  IndexFigures,
+  IndexReduce,
+  ReducedGroup,
+  RowQuery,
+} from '../services/indexes.ts';
 import { openPlainLevel, type PlainLevel } from '../store/plain-level.ts';
 import { readCollation } from './collation.ts';
 import {
@@ -31,7 +38,7 @@ import {
   type StoredDocument,
 } from './questions.ts';
 import { type EmittedRow, type IndexedDocument, RowIndex, type RowRange } from './row-index.ts';
-import { userReducer } from './user-reducer.ts';
+import { isOverflow, userReducer } from './user-reducer.ts';
 
 /** A longer key is nearly always a mistake. */
 const keyBytesMax = 32_768;
@@ -183,7 +190,12 @@ export class IndexWork {
 
   async #openIndex(number: number, definition: IndexDefinition): Promise<Opened> {
     const mapper = this.#mapper(definition);
-    const rows = await RowIndex.open<Header>(this.#level, number, this.#sortKeys);
+    const isRaw = definition.kind === 'map' && definition.collation === 'raw';
+    const rows = await RowIndex.open<Header>(
+      this.#level,
+      number,
+      isRaw ? new SortKeys('raw') : this.#sortKeys,
+    );
     return { rows, mapper, reducers: new Map(), sandboxes: [] };
   }
 
@@ -286,10 +298,7 @@ export class IndexWork {
   }
 
   #functionMapper({ library, source }: Extract<IndexDefinition, { kind: 'map' }>): Mapper {
-    const open = () => {
-      const sandbox = new Sandbox(this.#engine, { limits: this.#limits, library });
-      return { sandbox, number: compiled(sandbox, source) };
-    };
+    const open = () => this.#compiled({ library, source });
     let { number, sandbox } = open();
     const mapTexts = (texts: readonly string[]): readonly Mapped[] | FunctionFault => {
       if (texts.length === 0) return [];
@@ -330,7 +339,7 @@ export class IndexWork {
 
   #reducer(index: number, reduce: IndexReduce): Reducer {
     const { reducers, sandboxes } = this.#indexOf(index);
-    const name = reduce.source.startsWith('_') ? reduce.source : digestOf(reduce);
+    const name = reduce.source.startsWith('_') ? reduce.source : digestOf(withEdition(reduce));
     const known = reducers.get(name);
     if (known !== undefined) return known;
     const builtIn = builtInReducer(name);
@@ -341,10 +350,21 @@ export class IndexWork {
     return reducer;
   }
 
-  #functionOf({ library, source }: IndexReduce, sandboxes: Sandbox[]) {
+  #functionOf(reduce: IndexReduce, sandboxes: Sandbox[]) {
+    const compiled = this.#compiled(reduce);
+    sandboxes.push(compiled.sandbox);
+    return compiled;
+  }
+
+  #compiled({ library, source }: { readonly source: string; readonly library: unknown }) {
     const sandbox = new Sandbox(this.#engine, { limits: this.#limits, library });
-    sandboxes.push(sandbox);
-    return { sandbox, number: compiled(sandbox, source) };
+    try {
+      return { sandbox, number: sandbox.compile(source) };
+    } catch (error) {
+      if (!(error instanceof FunctionFault)) throw error;
+      sandbox.close();
+      throw failure('compilation_error', `${error.message}: ${source}`);
+    }
   }
 
   // --- answers in pages
@@ -356,10 +376,12 @@ export class IndexWork {
     const { rows } = this.#indexOf(index);
     const reducer = withSigns(this.#reducer(index, reduce), giveSign);
     const { finish } = reducer;
-    async function* finished(): AsyncGenerator<unknown> {
+    async function* finished(): AsyncGenerator<ReducedGroup> {
       const { descending } = query;
       for await (const { key, value } of rows.groups(rangeOf(rows, query), { descending, level, reducer }))
-        yield { key, value: finish === undefined ? value : finish(value) };
+        yield isOverflow(value)
+          ? { key: null, error: 'reduce_overflow_error', reason: value.reduce_overflow_error }
+          : { key, value: finish === undefined ? value : finish(value) };
     }
     return this.#page({ index, items: finished() });
   }
@@ -483,15 +505,6 @@ async function* textsOf(
   }
 }
 
-function compiled(sandbox: Sandbox, source: string): number {
-  try {
-    return sandbox.compile(source);
-  } catch (error) {
-    if (!(error instanceof FunctionFault)) throw error;
-    throw failure('compilation_error', `${error.message}: ${source}`);
-  }
-}
-
 function fieldMapper({ fields, filter }: Extract<IndexDefinition, { kind: 'fields' }>): Mapper {
   const paths = fields.map(parseFieldPath);
   const matches = filter === undefined ? () => true : compileSelector(filter);
@@ -526,8 +539,21 @@ function databasePrefix(number: number): Buffer {
 }
 
 function catalogKey({ incarnation, number }: IndexedDatabase, definition: IndexDefinition): Buffer {
-  const digest = Buffer.from(digestOf([incarnation, definition]), 'hex');
+  const digest = Buffer.from(digestOf([incarnation, withEdition(definition)]), 'hex');
   return Buffer.concat([databasePrefix(number), digest]);
+}
+
+/**
+ * Rows and reductions are stored under the digest of their definition. A release that gives some definitions other results gives
+ * them a new edition, so that they alone are computed again. Edition 2 covers selectors, and functions with dates, languages or
+ * `RegExp`.
+ */
+function withEdition(definition: IndexDefinition | IndexReduce): object {
+  const isSecond =
+    'source' in definition
+      ? supplementsFor(JSON.stringify(definition)).length > 0
+      : definition.filter !== undefined;
+  return isSecond ? { ...definition, edition: 2 } : definition;
 }
 
 function digestOf(value: unknown): string {

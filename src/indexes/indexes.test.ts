@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,6 +12,7 @@ import { systemClock } from '../runtime/system-clock.ts';
 import { Thread } from '../runtime/thread.ts';
 import type { IndexDefinition, OpenIndex, RowQuery } from '../services/indexes.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
+import { openPlainLevel } from '../store/plain-level.ts';
 import { IndexWork } from './index-work.ts';
 import { NodeIndexes, type NodeIndexesOptions } from './indexes.ts';
 import type { IndexedDatabase, IndexQuestion } from './questions.ts';
@@ -119,10 +121,10 @@ describe('After a long update', () => {
         return kind === 'reduce' && wanted === reduce;
       });
     await write(database, 'first', { year: 1 });
-    await indexes.open(database, byYear, 'true', reduce);
+    await indexes.open(database, byYear, 'true', { reduce });
     expect(isReducing()).toBe(false);
     await database.edit(Array.from({ length: 10_000 }, (_, at) => edit(`d${at}`, { year: at })));
-    await indexes.open(database, byYear, 'true', reduce);
+    await indexes.open(database, byYear, 'true', { reduce });
     expect(isReducing()).toBe(true);
   }, 60_000);
 });
@@ -289,4 +291,36 @@ describe('A function that cannot be stopped', () => {
     expect(await read({ after: { key: [2002, ''], id: 'a' } })).toEqual([]);
     expect(await read({ after: { key: [1999, ''], id: 'a' } })).toEqual(['b', 'c', 'd']);
   });
+});
+
+describe('An index that was stored in the first edition', () => {
+  it.each<[IndexDefinition, boolean]>([
+    [byYear, true],
+    [{ kind: 'fields', fields: ['a'], filter: undefined }, true],
+    [{ kind: 'fields', fields: ['a'], filter: { city: 'Zürich' } }, false],
+    [{ kind: 'map', source: '(doc) => emit(new Date(doc.at).getDay())', library: {} }, false],
+    [
+      { kind: 'map', source: 'require("a")', library: { a: 'module.exports = () => emit(RegExp.$1)' } },
+      false,
+    ],
+  ])(
+    'of %j is still used: %s',
+    async (definition, isUsed) => {
+      const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
+      closers.push(() => rmSync(directory, { recursive: true }));
+      const database = { number: 1, incarnation: 'a' };
+      const digest = createHash('sha256')
+        .update(JSON.stringify(['a', definition]))
+        .digest()
+        .subarray(0, 16);
+      const level = await openPlainLevel(directory);
+      await level.put(Buffer.of(0, 0, 0, 0, 1, 0, 0, 0, 1, ...digest), Buffer.of(0, 0, 0, 7));
+      await level.close();
+      const work = await IndexWork.begin({ directory, limits });
+      closers.push(() => work.close());
+      const state = await work.answer({ kind: 'open', database, definition }, () => undefined);
+      expect(state).toMatchObject({ index: isUsed ? 7 : 1 });
+    },
+    60_000,
+  );
 });

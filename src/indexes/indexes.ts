@@ -24,8 +24,11 @@ import type {
   IndexFigures,
   IndexReduce,
   IndexUpdate,
+  IndexUse,
   OpenIndex,
+  ReducedGroup,
 } from '../services/indexes.ts';
+import { DesignUpdates } from './design-updates.ts';
 import {
   type ChangedDocument,
   type IndexedDatabase,
@@ -98,6 +101,9 @@ export class NodeIndexes implements Indexes {
    * one.
    */
   readonly #blamed = new Map<string, Map<string, string>>();
+  readonly #designs = new DesignUpdates((database, definition) =>
+    this.#openOne(database, definition, 'true'),
+  );
   readonly #answerMsMax: number;
   #isClosed = false;
   #cancelLook: (() => void) | undefined;
@@ -163,6 +169,23 @@ export class NodeIndexes implements Indexes {
     database: Database,
     definition: IndexDefinition,
     update: IndexUpdate,
+    { design = [], reduce }: IndexUse = {},
+  ): Promise<OpenIndex> {
+    if (design.length < 2 || update === 'false') return this.#openOne(database, definition, update, reduce);
+    // The query that builds a new index waits for the whole design document. Other queries wait only for their own index.
+    const mayBeNew = update === 'true' && !this.#designs.knows(design);
+    const isNew = mayBeNew && ((await this.describe(database, [definition]))[0]?.place ?? 0) === 0;
+    const index = await this.#openOne(database, definition, update, reduce);
+    const others = this.#designs.update(database, design);
+    if (!isNew) return index;
+    await others;
+    return this.#openOne(database, definition, update, reduce);
+  }
+
+  async #openOne(
+    database: Database,
+    definition: IndexDefinition,
+    update: IndexUpdate,
     reduce?: IndexReduce,
   ): Promise<OpenIndex> {
     const wanted = database.indexedNow();
@@ -196,7 +219,7 @@ export class NodeIndexes implements Indexes {
         const timeMsMax = reduce.source.startsWith('_') ? undefined : this.#answerMsMax;
         const first = async (index: number) => {
           await this.#reduced(index, reduce);
-          return this.#ask<Page<Group>>({ kind: 'groups', index, query, reduce, level }, timeMsMax);
+          return this.#ask<Page<ReducedGroup>>({ kind: 'groups', index, query, reduce, level }, timeMsMax);
         };
         return this.#pages(ask, (index) => first(index).catch(tooSlowReduce), timeMsMax);
       },
@@ -296,7 +319,7 @@ export class NodeIndexes implements Indexes {
     const areNew = feed.from === 0 && (feed.isAnew || state.at === undefined);
     if (feed.isAnew || hasRemains) send(this.#ask({ kind: 'clear', index: state.index }));
     let after = feed.from;
-    for await (const { documents, through } of batchesOf(feed)) {
+    for await (const { documents, through } of batchesOf(feed, definition)) {
       send(this.#take(name, { index: state.index, documents, areNew, after, through, changed }));
       changed = [];
       after = through.place;
@@ -412,11 +435,6 @@ export class NodeIndexes implements Indexes {
   }
 }
 
-interface Group {
-  readonly key: unknown;
-  readonly value: unknown;
-}
-
 /** Whether the thread ended because of this question: a function took too long, or all memory. */
 function isToBlame(error: unknown): error is ThreadEnded {
   return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
@@ -454,11 +472,11 @@ interface Batch {
 }
 
 /** Groups changes into batches that are limited in number and length. The last batch ends where the feed ends. */
-async function* batchesOf({ changes, end }: IndexFeed): AsyncIterable<Batch> {
+async function* batchesOf({ changes, end }: IndexFeed, definition: IndexDefinition): AsyncIterable<Batch> {
   let documents: ChangedDocument[] = [];
   let length = 0;
   for await (const change of changes) {
-    const changed = changedDocument(change);
+    const changed = changedDocument(change, definition);
     documents.push(changed);
     length += changed.text?.length ?? 0;
     if (documents.length < documentsAtOnce && length < textAtOnce) continue;
@@ -469,9 +487,15 @@ async function* batchesOf({ changes, end }: IndexFeed): AsyncIterable<Batch> {
   yield { documents, through: end };
 }
 
-/** Design documents control a database and are not part of its content, so they are not indexed. */
-function changedDocument({ document, id }: IndexChange): ChangedDocument {
-  if (document === undefined || id.startsWith('_design/')) return { id, text: undefined };
+/** Design documents control a database and are not part of its content, so only a view that asks for them gets them. */
+function changedDocument(
+  { document, id, through }: IndexChange,
+  definition: IndexDefinition,
+): ChangedDocument {
+  const { includesDesigns = false, showsPlace = false } = definition.kind === 'map' ? definition : {};
+  if (document === undefined || (id.startsWith('_design/') && !includesDesigns))
+    return { id, text: undefined };
   const { head, rest } = documentParts(document);
-  return { id, text: head + Buffer.from(rest.buffer, rest.byteOffset, rest.byteLength).toString() };
+  const text = head + Buffer.from(rest.buffer, rest.byteOffset, rest.byteLength).toString();
+  return { id, text: showsPlace ? `${text.slice(0, -1)},"_local_seq":${through.place}}` : text };
 }

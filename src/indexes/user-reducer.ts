@@ -39,6 +39,7 @@ export function userReducer(
   };
 }
 
-function isOverflow(reduction: unknown): boolean {
+/** Whether this is the mark that is stored in place of a reduction that grew too much. */
+export function isOverflow(reduction: unknown): reduction is { readonly reduce_overflow_error: string } {
   return typeof reduction === 'object' && reduction !== null && 'reduce_overflow_error' in reduction;
 }

@@ -5,22 +5,46 @@
  *
  * The first elements of an array are a prefix of its bytes, so rows whose keys begin alike are neighbours, and a group of them
  * is a range. Members of an object count in the order in which they were written.
+ *
+ * A view with `"collation": "raw"` has Erlang's order: numbers, false, null, true, objects, arrays, and texts by their bytes.
  */
 
 import { bytesMaxOf, type TextOrder } from './text-order.ts';
 
 const end = 0;
 const kinds = { null: 2, false: 3, true: 4, number: 5, text: 6, array: 7, object: 8 } as const;
+/** No byte has two meanings, so a key can be taken apart without knowing its order. */
+const rawKinds = {
+  number: kinds.number,
+  false: 9,
+  null: 10,
+  true: 11,
+  object: 12,
+  array: 13,
+  text: 14,
+} as const;
+
+const rawTexts: Pick<TextOrder, 'write'> = {
+  write(out, at, text) {
+    // UTF-8 never has the byte 255, so adding 1 keeps the order and frees 0 for the end.
+    const bytes = Buffer.from(text).map((byte) => byte + 1);
+    out.set(bytes, at);
+    out[at + bytes.length] = end;
+    return at + bytes.length + 1;
+  },
+};
 
 const numberView = new DataView(new ArrayBuffer(8));
 
 export class SortKeys {
-  readonly #texts: TextOrder;
+  readonly #texts: Pick<TextOrder, 'write'>;
+  readonly #kinds: typeof kinds | typeof rawKinds;
   #out: Buffer = Buffer.allocUnsafe(4_096);
   #at = 0;
 
-  constructor(texts: TextOrder) {
-    this.#texts = texts;
+  constructor(order: TextOrder | 'raw') {
+    this.#texts = order === 'raw' ? rawTexts : order;
+    this.#kinds = order === 'raw' ? rawKinds : kinds;
   }
 
   /** Returns a new buffer. The value must come from JSON.parse. */
@@ -33,26 +57,26 @@ export class SortKeys {
   #write(value: unknown): void {
     switch (typeof value) {
       case 'boolean':
-        this.#byte(value ? kinds.true : kinds.false);
+        this.#byte(value ? this.#kinds.true : this.#kinds.false);
         return;
       case 'number':
         this.#number(value);
         return;
       case 'string':
-        this.#byte(kinds.text);
+        this.#byte(this.#kinds.text);
         this.#text(value);
         return;
     }
-    if (value === null || value === undefined) this.#byte(kinds.null);
+    if (value === null || value === undefined) this.#byte(this.#kinds.null);
     else if (Array.isArray(value)) {
-      this.#byte(kinds.array);
+      this.#byte(this.#kinds.array);
       for (const item of value) this.#write(item);
       this.#byte(end);
     } else {
-      this.#byte(kinds.object);
+      this.#byte(this.#kinds.object);
       for (const [name, member] of Object.entries(value)) {
         // A name ends with a 0 of its own, so that an object that ends here sorts before one with more members.
-        this.#byte(kinds.text);
+        this.#byte(this.#kinds.text);
         this.#text(name);
         this.#write(member);
       }
@@ -99,10 +123,14 @@ export function valueEnd(key: Uint8Array, at: number): number {
     case kinds.null:
     case kinds.false:
     case kinds.true:
+    case rawKinds.null:
+    case rawKinds.false:
+    case rawKinds.true:
       return at + 1;
     case kinds.number:
       return at + 9;
     case kinds.text:
+    case rawKinds.text:
       return key.indexOf(end, at) + 1;
     default: {
       let inside = at + 1;
@@ -117,7 +145,8 @@ export function valueEnd(key: Uint8Array, at: number): number {
  * @param level number of array elements that count; undefined: the whole key
  */
 export function groupPrefixEnd(key: Uint8Array, at: number, level: number | undefined): number {
-  if (key[at] !== kinds.array || level === undefined) return valueEnd(key, at);
+  const isArray = key[at] === kinds.array || key[at] === rawKinds.array;
+  if (!isArray || level === undefined) return valueEnd(key, at);
   let inside = at + 1;
   for (let left = level; left > 0; left--) {
     // A shorter array forms a group of its own.

@@ -10,6 +10,11 @@ export type IndexDefinition =
       readonly source: string;
       /** The members of the design document that `require` can load. */
       readonly library: unknown;
+      /** Design documents have rows, too. An option that is off is left out, because a definition names its stored index. */
+      readonly includesDesigns?: true;
+      /** The function sees a document's place in the changes feed as `_local_seq`. */
+      readonly showsPlace?: true;
+      readonly collation?: 'raw';
     }
   | {
       readonly kind: 'fields';
@@ -66,7 +71,22 @@ export interface OpenIndex {
     query: RowQuery,
     reduce: IndexReduce,
     level: number | undefined,
-  ): AsyncIterable<readonly { readonly key: unknown; readonly value: unknown }[]>;
+  ): AsyncIterable<readonly ReducedGroup[]>;
+}
+
+/** A group of rows in the form for clients. */
+export type ReducedGroup =
+  | { readonly key: unknown; readonly value: unknown }
+  | { readonly key: null; readonly error: string; readonly reason: string };
+
+/** The indexes of one design document of one database. Queries pass the same list for as long as the document stays the same. */
+export type DesignIndexes = readonly IndexDefinition[];
+
+export interface IndexUse {
+  /** The function that queries of this index use, which is then ready for the next of them after a long update. */
+  readonly reduce?: IndexReduce | undefined;
+  /** The design document through which the index is read. Its other indexes are updated, too. */
+  readonly design?: DesignIndexes | undefined;
 }
 
 export interface IndexReduce {
@@ -76,15 +96,12 @@ export interface IndexReduce {
 }
 
 export interface Indexes {
-  /**
-   * @param reduce the function that queries of this index use, which is then ready for the next of them after a long update
-   * @throws TercetError `compilation_error`, or the reason why the index cannot be built
-   */
+  /** @throws TercetError `compilation_error`, or the reason why the index cannot be built */
   open(
     database: Database,
     definition: IndexDefinition,
     update: IndexUpdate,
-    reduce?: IndexReduce,
+    use?: IndexUse,
   ): Promise<OpenIndex>;
   /** Deletes the indexes of a database that none of these definitions describes. */
   cleanUp(database: Database, used: readonly IndexDefinition[]): Promise<void>;

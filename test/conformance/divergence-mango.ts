@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 
-interface Tools {
+export interface Tools {
   request(
     method: string,
     path: string,
@@ -46,6 +46,39 @@ export function mangoChecks({ newDatabase, request }: Tools): Readonly<Record<st
       const { json } = await request('POST', `${path}/_explain`, { selector });
       expect(json.ranges).toEqual([{ index: '_all_docs', start_key: null, end_key: null }]);
       expect(json.missing_indexes).toEqual([`POST ${path}/_index {"index":{"fields":["kind"]}}`]);
+    },
+    'mango-nulls': async () => {
+      const { json } = await find(await withDocuments(), { selector, limit: null, sort: null, fields: null });
+      expect(json.docs).toHaveLength(3);
+    },
+    'mango-reads': async () => {
+      const path = await withDocuments();
+      await request('POST', `${path}/_index`, { index: { fields: ['kind'] } });
+      const query = { selector, fields: ['kind'], limit: 2, r: 2, execution_stats: true };
+      expect((await request('POST', `${path}/_explain`, query)).json.covering).toBe(false);
+      expect((await find(path, query)).json.execution_stats).toMatchObject({
+        total_keys_examined: 2,
+        total_docs_examined: 2,
+        total_quorum_docs_examined: 0,
+      });
+    },
+    'mango-regex': async () => {
+      const path = await withDocuments();
+      await request('PUT', `${path}/d`, { kind: 'ü' });
+      const search = async ($regex: string) => (await find(path, { selector: { kind: { $regex } } })).json;
+      expect((await search('(?i)^Ü$')).docs).toMatchObject([{ _id: 'd' }]);
+      expect((await search('(t)\\1')).reason).toContain('\\1 is not offered');
+    },
+    'selector-validations': async () => {
+      const path = await withDocuments();
+      const rule = (validate_doc_update: object) =>
+        request('PUT', `${path}/_design/d`, { language: 'query', validate_doc_update });
+      expect((await rule({ newDoc: { $near: 1 } })).json.error).toBe('invalid_operator');
+      expect((await rule({ newDoc: selector, oldDoc: null })).status).toBe(201);
+      const { json, status } = await request('PUT', `${path}/new`, selector);
+      expect(status).toBe(201);
+      expect((await request('PUT', `${path}/new?rev=${json.rev}`, selector)).status).toBe(403);
+      expect((await request('PUT', `${path}/other`, {})).status).toBe(403);
     },
     'mango-errors': async () => {
       const { json, status } = await find(await newDatabase(), { selector, conflicts: 1 });

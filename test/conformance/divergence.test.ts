@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { mangoChecks } from './divergence-mango.ts';
 import { singleLeaderChecks } from './divergence-single-leader.ts';
+import { viewChecks } from './divergence-views.ts';
 
 interface Answer {
   readonly status: number;
@@ -416,8 +417,8 @@ const singleLeader = singleLeaderChecks({
   openAlone: (options) => open({ dataDirectory: join(directory, options.name ?? 'alone'), ...options }),
 });
 
-const mango = mangoChecks({ request, newDatabase });
-const checks: Checks = { ...notThereYet, ...data, ...mango, ...cluster, ...singleLeader, ...access };
+const queries = { ...mangoChecks({ request, newDatabase }), ...viewChecks({ request, newDatabase }) };
+const checks: Checks = { ...notThereYet, ...data, ...queries, ...cluster, ...singleLeader, ...access };
 
 describe('docs/couchdb-divergence.md', () => {
   beforeAll(async () => {

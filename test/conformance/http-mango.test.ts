@@ -424,3 +424,64 @@ describe('a wrong request is refused with its cause:', () => {
     expect([status, json.error, json.reason]).toEqual([expected, error, expect.any(String)]);
   });
 });
+
+describe.each(['with', 'without'])('%s an index, texts that collate alike are equal', (way) => {
+  const [composed, decomposed] = ['Zürich 한', 'Zürich 한'.normalize('NFD')];
+  const alike = ['composed', 'decomposed'];
+  let path: string;
+
+  beforeAll(async () => {
+    path = await library(...(way === 'with' ? [['city'], ['cities']] : []));
+    const docs = Object.entries({ composed, decomposed, hyphen: 'Ba\u00adsel', plain: 'Basel' }).map(
+      ([_id, city]) => ({ _id, city, cities: [city] }),
+    );
+    await app.request('POST', `${path}/_bulk_docs`, {
+      docs: [...docs, { _id: composed }, { _id: decomposed }],
+    });
+  });
+
+  test.each([
+    [{ city: composed }, alike],
+    [{ city: { $gte: composed, $lte: decomposed } }, alike],
+    [{ city: { $gt: decomposed } }, []],
+    [{ city: { $in: ['Köln', decomposed, 'Århus', 1] } }, alike],
+    [{ city: { $in: [composed, decomposed] } }, alike],
+    [{ city: { $in: ['Ulm', 'Bern', 'Basel'] } }, ['hyphen', 'plain']],
+    [{ city: { $nin: ['Bas\u200bel'] } }, alike],
+    [{ city: { $ne: composed } }, ['hyphen', 'plain']],
+    [{ cities: [composed] }, alike],
+    [{ $and: [{ cities: [composed] }, { cities: [decomposed] }] }, alike],
+    [{ cities: { $elemMatch: { $eq: decomposed } } }, alike],
+    [{ cities: { $all: [composed] } }, ['composed']],
+    [{ $or: [{ _id: { $in: [composed] } }, { year: 0 }] }, [composed]],
+  ])('%j finds %j', async (selector, ids) => {
+    expect((await idsOf(path, { selector })).toSorted()).toEqual(ids);
+  });
+});
+
+test('only an object can lack a field', async () => {
+  const path = await library();
+  const docs = Object.entries({ absent: undefined, empty: {}, null: null, list: [], text: 'Ann' });
+  await app.request('POST', `${path}/_bulk_docs`, { docs: docs.map(([_id, by]) => ({ _id, by })) });
+  for (const selector of [{ 'by.name': { $exists: false } }, { $not: { 'by.name': { $exists: true } } }])
+    expect(await idsOf(path, { selector })).toEqual(['absent', 'empty']);
+});
+
+test('the indexes of a design document are built together, and can be read as views', async () => {
+  const path = await library();
+  for (const name of ['year', 'pages']) await index(path, { fields: [name] }, { ddoc: 'both', name });
+  await idsOf(path, { selector: { year: 1819 } });
+  const { json } = await app.request('GET', `${path}/_design/both/_view/pages?update=false`);
+  expect(json.rows).toEqual([{ key: null, value: 5 }]);
+});
+
+test('_explain shows the outer ends of its ranges as the parameters of a view', async () => {
+  const query = { selector: { year: { $gt: 1800, $lt: 1900 } }, sort: [{ year: 'desc' }] };
+  const { json } = await app.request('POST', `${await library(['year'])}/_explain`, query);
+  expect(json.mrargs).toMatchObject({ start_key: [1900, '<MAX>'], end_key: [1800], direction: 'rev' });
+});
+
+test('a text index is refused for its type, whatever its fields look like', async () => {
+  const wish = { type: 'text', index: { fields: [{ name: 'title', type: 'string' }] } };
+  expect((await app.request('POST', `${await library()}/_index`, wish)).status).toBe(501);
+});

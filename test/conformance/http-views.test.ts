@@ -47,7 +47,8 @@ afterAll(async () => {
 
 function ask(view: string, parameters: Readonly<Record<string, unknown>> = {}) {
   const query = Object.entries(parameters).map(
-    ([name, value]) => `${name}=${encodeURIComponent(JSON.stringify(value))}`,
+    ([name, value]) =>
+      `${name}=${encodeURIComponent(name.endsWith('docid') ? String(value) : JSON.stringify(value))}`,
   );
   return app.request('GET', `/films/_design/by/_view/${view}?${query.join('&')}`);
 }
@@ -61,7 +62,9 @@ describe('rows', () => {
     [{ startkey: 1971, endkey: 1988, inclusive_end: false }, ['duel', 'alien'], 1],
     [{ startkey: 1988, descending: true }, ['big', 'alien', 'duel', 'casablanca'], 1],
     [{ key: 1979 }, ['alien'], 2],
-    [{ keys: [2003, 1900, 1942] }, ['elf', 'casablanca'], 0],
+    [{ keys: [2003, 1900, 1942] }, ['elf', 'casablanca'], 4],
+    [{ keys: [1942, 2003], descending: true }, ['elf', 'casablanca'], 0],
+    [{ keys: [1979, 1988, 2003], startkey_docid: 'b', endkey_docid: 'c' }, ['big'], 3],
     [{ limit: 0 }, [], 0],
   ])('of %j are %j', async (parameters, ids, offset) => {
     const { json } = await ask('years', parameters);
@@ -118,11 +121,16 @@ describe('reductions', () => {
 test.each([
   ['/films/_design/by/_view/none', 404, 'missing_named_view'],
   ['/films/_design/by/_view/lib', 404, 'missing_named_view'],
+  ['/films/_temp_view', 410, 'Temporary views'],
   ['/films/_design/none/_view/years', 404, 'missing'],
   ['/films/_design/by/_view/years?reduce=true', 400, 'Reduce is invalid for map-only views.'],
   ['/films/_design/by/_view/years?group=true', 400, 'Invalid use of grouping on a map view.'],
   ['/films/_design/by/_view/tags?include_docs=true', 400, '`include_docs` is invalid for reduce'],
-  ['/films/_design/by/_view/tags?keys=[1]', 400, 'Multi-key fetches for reduce views must use `group=true`'],
+  [
+    '/films/_design/by/_view/tags?keys=[1,2]',
+    400,
+    'Multi-key fetches for reduce views must use `group=true`',
+  ],
   ['/films/_design/by/_view/years?startkey=2&endkey=1', 400, 'No rows can match your key range'],
   ['/films/_design/by/_view/years?key=a', 400, 'Invalid value for JSON parameter: key'],
   ['/films/_design/by/_view/years?update=never', 400, 'Invalid value for `update`.'],
@@ -153,4 +161,87 @@ test('_info tells how large an index is, what it lacks, and which documents its 
 test('_view_cleanup leaves the indexes that are used', async () => {
   expect((await app.request('POST', '/films/_view_cleanup', {})).status).toBe(202);
   expect((await ask('years')).json.total_rows).toBe(5);
+});
+
+const byKey = 'function (doc) { emit(doc.key, 1); }';
+let databases = 0;
+
+/** A database with a document for each key, and with `_design/d`, which comes unchecked as by replication. */
+async function withKeys(keys: readonly unknown[], design: object) {
+  const path = `/keys${databases++}`;
+  await app.request('PUT', path);
+  await app.request('POST', `${path}/_bulk_docs`, { docs: keys.map((key, at) => ({ _id: `d${at}`, key })) });
+  await app.request('PUT', `${path}/_design/d?new_edits=false`, { ...design, _rev: '1-a' });
+  const rows = async (view: string, query: object = {}): Promise<{ key: unknown }[]> =>
+    (await app.request('POST', `${path}/_design/d/_view/${view}`, query)).json.rows;
+  return { path, rows };
+}
+
+test('null in a body is a key of a view', async () => {
+  const { rows } = await withKeys([null, 1], { views: { v: { map: byKey } } });
+  expect(await rows('v', { key: null, limit: null })).toMatchObject([{ id: 'd0' }]);
+});
+
+test('a range may begin and end with two forms of one text', async () => {
+  const { rows } = await withKeys(['ü'], { views: { v: { map: byKey } } });
+  expect(await rows('v', { startkey: 'ü', endkey: 'u\u0308' })).toHaveLength(1);
+});
+
+test('a view with raw collation sorts and groups as Erlang does', async () => {
+  const keys = [-1, 2, false, null, true, { a: 1 }, ['B', null], ['B', 'x'], ['a'], '', 'Z', 'a', 'a\0', 'é'];
+  const views = { v: { map: byKey, reduce: '_count', options: { collation: 'raw' } }, usual: { map: byKey } };
+  const { rows } = await withKeys(keys.toReversed(), { views });
+  expect((await rows('v', { group: true })).map(({ key }) => key)).toEqual(keys);
+  expect(await rows('v', { startkey: 'Z', endkey: 'a' })).toEqual([{ key: null, value: 2 }]);
+  expect(await rows('v', { group_level: 1 })).toContainEqual({ key: ['B'], value: 2 });
+  expect(await rows('usual', { limit: 1 })).toMatchObject([{ key: null }]);
+});
+
+test('options show design documents and places in the feed to a function', async () => {
+  const { rows } = await withKeys([1], {
+    views: { v: { map: 'function (doc) { emit(doc._local_seq); }' } },
+    options: { include_design: true, local_seq: true },
+  });
+  expect(await rows('v')).toMatchObject([
+    { id: 'd0', key: 1 },
+    { id: '_design/d', key: 2 },
+  ]);
+});
+
+test('a reduction that grows is an error of its row', async () => {
+  const reduce = 'function () { return "x".repeat(9000); }';
+  const { rows } = await withKeys([1], { views: { v: { map: byKey, reduce } } });
+  expect(await rows('v')).toEqual([
+    { key: null, error: 'reduce_overflow_error', reason: expect.stringContaining('shrink') },
+  ]);
+});
+
+test('a single key is reduced without `group`, and text behind a built-in name is ignored', async () => {
+  const { rows } = await withKeys([1, 1, 2], { views: { v: { map: byKey, reduce: '_summary' } } });
+  expect(await rows('v', { keys: [1] })).toEqual([{ key: null, value: 2 }]);
+});
+
+describe('a query updates the other views of its design document', () => {
+  test('also when they are more than stay open, and many queries come between writes', async () => {
+    const views = Array.from({ length: 105 }, (_, at) => [`v${at}`, { map: `${byKey} // ${at}` }]);
+    const { path, rows } = await withKeys([1], { views: Object.fromEntries(views) });
+    const pending = async () =>
+      (await app.request('GET', `${path}/_design/d/_info`)).json.view_index.updates_pending.total;
+    expect(await rows('v0')).toHaveLength(1);
+    expect(await pending()).toBe(0);
+    const writeAndAsk = async (key: string) => {
+      await app.request('POST', path, { key });
+      expect(await rows('v0', { key })).toHaveLength(1);
+    };
+    await Promise.all([...'abcdefghij'].map(writeAndAsk));
+    await expect.poll(pending, { timeout: 30_000, interval: 300 }).toBe(0);
+  }, 60_000);
+
+  test('and passes over those that are broken', async () => {
+    const views = { a: { map: byKey }, b: { map: 'function (' }, c: 'no view', d: { map: `${byKey};` } };
+    const { path, rows } = await withKeys([1], { views });
+    expect(await rows('a')).toHaveLength(1);
+    expect(await rows('d', { update: false })).toHaveLength(1);
+    expect((await app.request('GET', `${path}/_design/d/_view/b`)).json.error).toBe('compilation_error');
+  });
 });

@@ -115,6 +115,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'query/mango',
     'http/documents',
   ],
+  'http/views': ['document', 'database', 'services', 'http/input', 'http/mango'],
   'http/endpoints': [
     'document',
     'runtime',
@@ -126,7 +127,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/feeds',
     'http/request',
     'http/documents',
-    'http/mango',
+    'http/views',
   ],
   'http/server': ['services', 'peers', 'http/exchange'],
   http: [

@@ -26,7 +26,7 @@ interface List {
 type WriteList = (list: List) => Promise<void>;
 
 export async function listDocuments(exchange: Exchange, database: Database, listed: Listed): Promise<void> {
-  const write = prepareList(database, await requestedQuery(exchange), listed);
+  const write = prepareList(database, await requestedQuery(exchange, 'list'), listed);
   const answer = startStream(exchange);
   if (answer === undefined) return;
   await write({ exchange, database, answer });

@@ -14,7 +14,7 @@ import { startStream } from '../exchange/streamed-answer.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { goToLeader } from '../request/at-leader.ts';
 import { instanceStartTime } from '../request/database-instance.ts';
-import { definitionsInUse } from './views.ts';
+import { definitionsInUse } from '../views/design-views.ts';
 
 export function showSecurity(exchange: Exchange, database: Database): void {
   sendBytes(exchange, 200, 'application/json', Buffer.from(`${writeJsonText(database.security())}\n`));

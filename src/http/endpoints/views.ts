@@ -8,40 +8,37 @@
 
 import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision } from '../../database/model.ts';
 import { parseRevision } from '../../document/revision.ts';
 import { failure } from '../../errors.ts';
-import type { IndexDefinition, Indexes, OpenIndex } from '../../services/indexes.ts';
-import type { JsonObject } from '../../services/services.ts';
+import type { DesignIndexes, Indexes, IndexReduce, OpenIndex, ReducedGroup } from '../../services/indexes.ts';
 import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requestedQueries, requestedQuery } from '../exchange/requested-queries.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { asObject } from '../input/json-guard.ts';
 import type { Query } from '../input/query.ts';
 import { afterRow } from '../input/turns.ts';
 import { type ViewQuery, viewQuery } from '../input/view-query.ts';
-import { definitionOf, indexesOf as indexesOfQueries } from '../mango/index-documents.ts';
+import { designViews, type View } from '../views/design-views.ts';
 
-interface View {
-  readonly definition: IndexDefinition;
-  readonly reduce: string | undefined;
-  readonly library: unknown;
-}
+/** CouchDB lists the versions of the sort order that an index has seen. Tercet brings its own order, which has one version. */
+const collatorVersions = ['1'];
 
 export async function queryView(exchange: Exchange, database: Database): Promise<void> {
   const { segments } = exchange;
   const [, , design = '', , name, ...rest] = segments;
   if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries'))
     throw failure('not_found', 'missing');
-  const view = viewOf(designOf(database, design), name);
+  const { definitions, views } = designViews(database, design);
+  const view = views.get(name);
+  if (view === undefined) throw failure('not_found', 'missing_named_view');
   const isOne = rest.length === 0;
   if (!isOne && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
-  const queries = isOne ? [await requestedQuery(exchange)] : await requestedQueries(exchange);
+  const queries = isOne ? [await requestedQuery(exchange, 'view')] : await requestedQueries(exchange);
   const prepared: PreparedAnswer[] = [];
   try {
-    for (const query of queries) prepared.push(await prepare(exchange, database, { view, query }));
+    for (const query of queries)
+      prepared.push(await prepare(exchange, database, { view, query, design: definitions }));
     const answer = startStream(exchange);
     if (answer === undefined) return;
     if (!isOne) answer.text('{"results":[\n');
@@ -62,9 +59,7 @@ export async function queryView(exchange: Exchange, database: Database): Promise
  */
 export async function describeViews(exchange: Exchange, database: Database): Promise<void> {
   const [, , name = ''] = exchange.segments;
-  const design = designOf(database, name);
-  const views = definitionsOf(design);
-  const definitions = views.map(({ definition }) => definition);
+  const { definitions, language, views } = designViews(database, name);
   const indexes = indexesOf(exchange);
   const names = new Set(definitions.map((one) => JSON.stringify(one)));
   const running = indexes
@@ -75,7 +70,7 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
   const place = Math.min(database.place, ...figures.map((one) => one?.place ?? 0));
   const pending = await database.changesAfter(place);
   const bytes = figures.reduce((sum, one) => sum + (one?.fileBytes ?? 0), 0);
-  const failures = views.flatMap(({ view }, at) => {
+  const failures = [...views.keys()].flatMap((view, at) => {
     const { failures: count = 0, lastFailure: last } = figures[at] ?? {};
     return count === 0 ? [] : [{ view, count, last }];
   });
@@ -93,64 +88,16 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
         .update(JSON.stringify([...names].sort()))
         .digest('hex'),
       compact_running: false,
-      language: typeof design.language === 'string' ? design.language : 'javascript',
+      language,
+      collator_versions: collatorVersions,
       ...(failures.length > 0 && { failures }),
     },
   });
 }
 
-/** Indexes that the design documents of a database define, for views and for queries. */
-export async function definitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
-  const found: IndexDefinition[] = (await indexesOfQueries(database)).map(definitionOf);
-  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
-  for await (const rows of database.allDocuments(range)) {
-    for (const { document } of rows)
-      if (document !== undefined)
-        found.push(...definitionsOf(bodyOf(document)).map(({ definition }) => definition));
-  }
-  return found;
-}
-
-// --- design documents
-
-function designOf(database: Database, name: string): JsonObject {
-  const outcome = database.read(`_design/${name}`);
-  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
-  return bodyOf(outcome.document);
-}
-
-function bodyOf({ body }: DocumentRevision): JsonObject {
-  return JSON.parse(Buffer.from(body).toString()) as JsonObject;
-}
-
-/** @throws TercetError `not_found` */
-function viewOf(design: JsonObject, name: string): View {
-  const views = memberOf(design, 'views');
-  const view = Object.hasOwn(views, name) && name !== 'lib' ? asObject(views[name] ?? {}) : {};
-  const { map, reduce } = view;
-  if (typeof map !== 'string') throw failure('not_found', 'missing_named_view');
-  // A function can load the modules in `views.lib`. Other changes of the design document leave the index valid.
-  const library = 'lib' in views ? { views: { lib: views.lib } } : {};
-  return {
-    definition: { kind: 'map', source: map, library },
-    reduce: typeof reduce === 'string' ? reduce : undefined,
-    library,
-  };
-}
-
-function definitionsOf(
-  design: JsonObject,
-): readonly { readonly view: string; readonly definition: IndexDefinition }[] {
-  const views = memberOf(design, 'views');
-  return Object.keys(views).flatMap((view) => {
-    const { map } = view === 'lib' ? {} : (asObject(views[view] ?? {}) as { readonly map?: unknown });
-    return typeof map === 'string' ? [{ view, definition: viewOf(design, view).definition }] : [];
-  });
-}
-
-function memberOf(design: JsonObject, name: string): JsonObject {
-  const value = Object.hasOwn(design, name) ? design[name] : undefined;
-  return typeof value === 'object' && value !== null ? (value as JsonObject) : {};
+/** `/{db}/_temp_view`, which CouchDB dropped in version 2. */
+export function refuseTemporaryView(): never {
+  throw failure('temporary_view');
 }
 
 function indexesOf({ services: { indexes } }: Exchange): Indexes {
@@ -171,11 +118,12 @@ interface PreparedAnswer {
 async function prepare(
   exchange: Exchange,
   database: Database,
-  { query, view }: { readonly view: View; readonly query: Query },
+  { design, query, view }: { readonly design: DesignIndexes; readonly view: View; readonly query: Query },
 ): Promise<PreparedAnswer> {
-  const wanted = viewQuery(query, { hasReduce: view.reduce !== undefined });
-  const reduce = view.reduce === undefined ? undefined : { source: view.reduce, library: view.library };
-  const index = await indexesOf(exchange).open(database, view.definition, wanted.update, reduce);
+  const { definition, reduce } = view;
+  const isRaw = definition.kind === 'map' && definition.collation === 'raw';
+  const wanted = viewQuery(query, { hasReduce: reduce !== undefined, isRaw });
+  const index = await indexesOf(exchange).open(database, definition, wanted.update, { design, reduce });
   const sequence = wanted.showsSequence ? `,"update_seq":"${index.sequence}"` : '';
   if (reduce !== undefined && wanted.groupLevel !== undefined) {
     const groups = groupsOf(index, wanted, reduce);
@@ -201,9 +149,9 @@ async function prepare(
   };
 }
 
-async function offsetOf(index: OpenIndex, { isByKeys, ranges, skip }: ViewQuery): Promise<number> {
+async function offsetOf(index: OpenIndex, { ranges, skip }: ViewQuery): Promise<number> {
   const [range] = ranges;
-  if (isByKeys || range?.start === undefined) return Math.min(skip, index.rowCount);
+  if (range?.start === undefined) return Math.min(skip, index.rowCount);
   return Math.min((await index.offset(range)) + skip, index.rowCount);
 }
 
@@ -294,26 +242,21 @@ async function writeWithDocument(
   answer.text('}');
 }
 
-interface Group {
-  readonly key: unknown;
-  readonly value: unknown;
-}
-
 async function* groupsOf(
   index: OpenIndex,
   { groupLevel, limit, ranges, skip }: ViewQuery,
-  reduce: { readonly source: string; readonly library: unknown },
-): AsyncGenerator<Group> {
+  reduce: IndexReduce,
+): AsyncGenerator<ReducedGroup> {
   const level = groupLevel === 'exact' ? undefined : groupLevel;
   let toSkip = skip;
   let left = limit;
   for (const range of ranges) {
     for await (const page of index.groups(range, reduce, level)) {
-      for (const { key, value } of page) {
+      for (const group of page) {
         if (left === 0) return;
         if (toSkip > 0) toSkip -= 1;
         else {
-          yield { key: shownKey(key, level), value };
+          yield 'error' in group ? group : { key: shownKey(group.key, level), value: group.value };
           left -= 1;
         }
       }
@@ -333,16 +276,15 @@ async function writeGroups(
     groups,
     sequence,
   }: {
-    readonly first: IteratorResult<Group, unknown>;
-    readonly groups: AsyncIterator<Group, unknown>;
+    readonly first: IteratorResult<ReducedGroup, unknown>;
+    readonly groups: AsyncIterator<ReducedGroup, unknown>;
     readonly sequence: string;
   },
 ): Promise<void> {
   answer.text(`{${sequence === '' ? '' : `${sequence.slice(1)},`}"rows":[\n`);
   let separator = '';
   for (let group = first; group.done !== true; group = await groups.next()) {
-    const { key, value } = group.value;
-    answer.text(`${separator}{"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}}`);
+    answer.text(separator + JSON.stringify(group.value));
     separator = ',\n';
     if (answer.isFull) await answer.flush();
   }

@@ -7,11 +7,18 @@ import { hasBody, readJsonObject } from './body.ts';
 import type { Exchange } from './exchange.ts';
 
 const queriesMax = 100;
+/** CouchDB words this refusal in two ways. */
+const keysRefusals = {
+  view: '`keys` member must be an array.',
+  list: '`keys` body member must be an array.',
+};
 
 /** Parameters of the URL win over those of the body. */
-export async function requestedQuery(exchange: Exchange): Promise<Query> {
+export async function requestedQuery(exchange: Exchange, of: 'view' | 'list'): Promise<Query> {
   if (exchange.method !== 'POST' || !hasBody(exchange.request)) return exchange.query;
-  return queryWith(queryOfBody(await readJsonObject(exchange)), exchange.query);
+  const body = await readJsonObject(exchange);
+  if (!Array.isArray(member(body, 'keys') ?? [])) throw failure('bad_request', keysRefusals[of]);
+  return queryWith(queryOfBody(body), exchange.query);
 }
 
 /** For `…/queries`: each entry of the body's `queries` names its differences from the URL's parameters. */

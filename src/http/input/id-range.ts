@@ -1,9 +1,9 @@
 /**
- * `startkey`, `endkey` and `key` of lists whose keys are ids. Any JSON may stand there; in CouchDB's collation numbers,
- * booleans and null sort before every id, arrays and objects after every id.
+ * `startkey`, `endkey` and `key` of lists whose keys are ids. Any JSON may stand there; in CouchDB's collation numbers
+ * and booleans sort before every id, arrays and objects after every id. Null leaves an end open.
  */
 
-import { flag, flagUnlessFalse, json, type Query } from './query.ts';
+import { boundNames, flag, flagUnlessFalse, json, type Query } from './query.ts';
 
 export type IdRange =
   | { readonly kind: 'nothing' }
@@ -22,15 +22,19 @@ type Bound =
   | { readonly kind: 'before_all' }
   | { readonly kind: 'after_all' };
 
-/** Parameters that set the ends of a range. */
-export const boundNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
+/** The parameters of a query that set an end, in their order. */
+export function boundsIn(query: Query): readonly string[] {
+  return [...query.keys()].filter(
+    (name) => boundNames.includes(name) && (name === 'key' || json(query, name) !== null),
+  );
+}
 
-/** @throws TercetError `query_parse_error` */
+/** @throws TercetError `query_parse_error`, `bad_request` */
 export function idRange(query: Query): IdRange {
   const descending = flag(query, 'descending');
   const inclusiveEnd = flagUnlessFalse(query, 'inclusive_end');
   const { start, end } = bounds(query);
-  // A number, a list or an object never equals an id.
+  // Null, a number, a list or an object never equals an id.
   if (query.has('key') && start === end && start.kind !== 'id') return { kind: 'nothing' };
   // A list that starts after its last id, or ends before its first, is empty.
   const [behind, ahead] = descending
@@ -76,8 +80,7 @@ export function narrowed(
 function bounds(query: Query): { readonly start: Bound; readonly end: Bound } {
   let start = idOf(query, 'startkey_docid', 'start_key_doc_id');
   let end = idOf(query, 'endkey_docid', 'end_key_doc_id');
-  for (const name of query.keys()) {
-    if (!boundNames.includes(name)) continue;
+  for (const name of boundsIn(query)) {
     const named = bound(query, name);
     if (!name.startsWith('end')) start = named;
     if (!name.startsWith('start')) end = named;

@@ -5,7 +5,7 @@
 
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
-import { boundNames, type IdRange, idRange } from './id-range.ts';
+import { boundsIn, type IdRange, idRange } from './id-range.ts';
 import { count, flag, json, type Query } from './query.ts';
 
 export interface ListQuery {
@@ -53,7 +53,7 @@ function wantedKeys(query: Query): readonly unknown[] | undefined {
 
 /** Clients that ask for one document may name it in `keys` and in the range at once. */
 function goTogether(keys: readonly unknown[], query: Query, range: IdRange): boolean {
-  if (keys.length === 0 || !boundNames.some((name) => query.has(name))) return true;
+  if (keys.length === 0 || boundsIn(query).length === 0) return true;
   const [key] = keys;
   if (keys.length > 1 || range.kind === 'nothing') return false;
   return [range.startKey, range.endKey].every((end) => end === undefined || end === key);

@@ -74,5 +74,6 @@ test('a body stands for the query it would be in a URL', () => {
     ['x'],
     'all_docs',
   ]);
-  expect(query.has('endkey')).toBe(false);
+  expect(query.get('endkey')).toBe('null');
+  expect(queryOfBody({ limit: null }).size).toBe(0);
 });

@@ -11,14 +11,13 @@ export type Query = ReadonlyMap<string, string>;
 
 const emptyQuery: Query = new Map();
 
+/** Parameters that set the ends of a range. */
+export const boundNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
+
 /** Parameters whose value is JSON, so that a string is written with its quotes. */
 const jsonParameters: ReadonlySet<string> = new Set([
-  'key',
+  ...boundNames,
   'keys',
-  'startkey',
-  'start_key',
-  'endkey',
-  'end_key',
   'doc_ids',
   'open_revs',
   'atts_since',
@@ -42,7 +41,8 @@ export function parseQuery(text: string): Query {
 export function queryOfBody(body: object): Query {
   const query = new Map<string, string>();
   for (const [name, value] of Object.entries(body)) {
-    if (value === undefined || value === null) continue;
+    // Null is a key like any other. Elsewhere it stands for a member that is left out.
+    if (value === undefined || (value === null && !boundNames.includes(name))) continue;
     query.set(name, typeof value === 'string' && !jsonParameters.has(name) ? value : writeJsonText(value));
   }
   return query;
@@ -108,6 +108,6 @@ export function json(query: Query, name: string): unknown {
   } catch (cause) {
     if (!(cause instanceof JsonFault)) throw cause;
     // The most frequent mistake is a string without quotes.
-    throw failure('query_parse_error', `Invalid value for JSON parameter: ${name}: ${cause.message}`);
+    throw failure('bad_request', `Invalid value for JSON parameter: ${name}: ${cause.message}`);
   }
 }

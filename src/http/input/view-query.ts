@@ -2,14 +2,14 @@
 
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
-import { compareValues } from '../../query/collation.ts';
-import type { IndexUpdate, RowBound, RowQuery } from '../../services/indexes.ts';
-import { count, flag, flagUnlessFalse, json, type Query } from './query.ts';
+import { compareCollated } from '../../query/collation.ts';
+import { SortKeys } from '../../query/sort-key.ts';
+import type { IndexUpdate, RowQuery } from '../../services/indexes.ts';
+import { boundNames, count, flag, flagUnlessFalse, json, type Query } from './query.ts';
 
 export interface ViewQuery {
   /** One range for each key of the request, or a single range. */
   readonly ranges: readonly RowQuery[];
-  readonly isByKeys: boolean;
   readonly skip: number;
   readonly limit: number;
   readonly update: IndexUpdate;
@@ -22,7 +22,10 @@ export interface ViewQuery {
 }
 
 /** @throws TercetError `query_parse_error` */
-export function viewQuery(query: Query, { hasReduce }: { readonly hasReduce: boolean }): ViewQuery {
+export function viewQuery(
+  query: Query,
+  { hasReduce, isRaw }: { readonly hasReduce: boolean; readonly isRaw: boolean },
+): ViewQuery {
   const isReduced = query.has('reduce') ? flag(query, 'reduce') : hasReduce;
   if (isReduced && !hasReduce) throw wrong('Reduce is invalid for map-only views.');
   const groupLevel = groupLevelOf(query);
@@ -34,11 +37,12 @@ export function viewQuery(query: Query, { hasReduce }: { readonly hasReduce: boo
   for (const name of ['sorted', 'stable', 'att_encoding_info']) flag(query, name);
   if (query.has('partition')) throw wrong('`partition` parameter is not supported in this design doc');
   const keys = keysOf(query);
-  if (isReduced && keys !== undefined && groupLevel !== 'exact')
+  if (isReduced && keys !== undefined && keys.length !== 1 && groupLevel !== 'exact')
     throw wrong('Multi-key fetches for reduce views must use `group=true`');
+  const ranges = rangesOf(query, keys, isRaw ? compareRaw : compareCollated);
   return {
-    ranges: rangesOf(query, keys),
-    isByKeys: keys !== undefined,
+    // As in CouchDB, `descending` turns the keys round for rows, and leaves them in their order for reductions.
+    ranges: flag(query, 'descending') && !isReduced ? ranges.toReversed() : ranges,
     skip: count(query, 'skip') ?? 0,
     limit: count(query, 'limit') ?? Number.MAX_SAFE_INTEGER,
     update: updateOf(query),
@@ -79,51 +83,50 @@ function keysOf(query: Query): readonly unknown[] | undefined {
   return keys;
 }
 
-function rangesOf(query: Query, keys: readonly unknown[] | undefined): readonly RowQuery[] {
-  const descending = flag(query, 'descending');
-  const range = rangeOf(query, descending);
-  if (keys === undefined) return [range];
-  const isBound = range.start !== undefined || range.end !== undefined;
-  const isSame =
-    keys.length === 1 &&
-    [range.start, range.end].every((end) => end && compareValues(end.key, keys[0]) === 0);
-  if (keys.length > 0 && isBound && !isSame)
-    throw wrong('`keys` is incompatible with `key`, `start_key` and `end_key`');
-  return keys.map((key) => ({ start: { key }, end: { key }, inclusiveEnd: true, descending }));
+type Compare = (a: unknown, b: unknown) => number;
+
+function compareRaw(a: unknown, b: unknown): number {
+  const keys = new SortKeys('raw');
+  return Buffer.compare(keys.of(a), keys.of(b));
 }
 
-function rangeOf(query: Query, descending: boolean): RowQuery {
-  let start: { readonly key: unknown } | undefined;
-  let end: { readonly key: unknown } | undefined;
-  // If several names set the same end, the last one wins. `key` sets both.
-  for (const name of query.keys()) {
-    if (!endNames.has(name)) continue;
-    const named = { key: json(query, name) };
-    if (!name.startsWith('end')) start = named;
-    if (!name.startsWith('start')) end = named;
-  }
+function rangesOf(query: Query, keys: readonly unknown[] | undefined, compare: Compare): readonly RowQuery[] {
+  const descending = flag(query, 'descending');
   const inclusiveEnd = flagUnlessFalse(query, 'inclusive_end');
-  if (start !== undefined && end !== undefined) {
-    const order = compareValues(start.key, end.key);
-    if (descending ? order < 0 : order > 0) {
-      throw wrong(
-        `No rows can match your key range, reverse your start_key and end_key or set {descending=${!descending}}`,
-      );
-    }
-  }
-  return {
-    start: bound(start, query.get('startkey_docid') ?? query.get('start_key_doc_id')),
-    end: bound(end, query.get('endkey_docid') ?? query.get('end_key_doc_id')),
+  // An id without a key has no effect: it only tells apart rows with the same key.
+  const rangeOf = ({ end, start }: Ends): RowQuery => ({
+    start: start && { ...start, id: query.get('startkey_docid') ?? query.get('start_key_doc_id') },
+    end: end && { ...end, id: query.get('endkey_docid') ?? query.get('end_key_doc_id') },
     inclusiveEnd,
     descending,
-  };
+  });
+  const { end, start } = endsOf(query);
+  const order = start === undefined || end === undefined ? 0 : compare(start.key, end.key);
+  if (descending ? order < 0 : order > 0) {
+    throw wrong(
+      `No rows can match your key range, reverse your start_key and end_key or set {descending=${!descending}}`,
+    );
+  }
+  if (keys === undefined) return [rangeOf({ start, end })];
+  const isBound = start !== undefined || end !== undefined;
+  const isSame = keys.length === 1 && [start, end].every((one) => one && compare(one.key, keys[0]) === 0);
+  if (keys.length > 0 && isBound && !isSame)
+    throw wrong('`keys` is incompatible with `key`, `start_key` and `end_key`');
+  return keys.map((key) => rangeOf({ start: { key }, end: { key } }));
 }
 
-const endNames: ReadonlySet<string> = new Set(['key', 'startkey', 'start_key', 'endkey', 'end_key']);
+type Ends = Record<'start' | 'end', { readonly key: unknown } | undefined>;
 
-/** An id without a key has no effect: it only tells apart rows with the same key. */
-function bound(end: { readonly key: unknown } | undefined, id: string | undefined): RowBound | undefined {
-  return end && { key: end.key, id };
+/** If several names set the same end, the last one wins. `key` sets both. */
+function endsOf(query: Query): Ends {
+  const ends: Ends = { start: undefined, end: undefined };
+  for (const name of query.keys()) {
+    if (!boundNames.includes(name)) continue;
+    const named = { key: json(query, name) };
+    if (!name.startsWith('end')) ends.start = named;
+    if (!name.startsWith('start')) ends.end = named;
+  }
+  return ends;
 }
 
 function wrong(reason: string) {

@@ -64,7 +64,7 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
           .toSorted(),
       },
     ],
-    ...(plan && { ranges: shownRanges(plan) }),
+    ...(plan && { ranges: shownRanges(plan), mrargs: viewArguments(request, plan), covering: false }),
     ...(missing.length > 0 && { missing_indexes: missing.map((each) => creation(database.name, each)) }),
   });
 }
@@ -107,6 +107,33 @@ function shownRanges(plan: Plan): readonly object[] {
         })),
       );
   }
+}
+
+/** The plan as the parameters of one view, which is all that CouchDB reads. */
+function viewArguments({ conflicts, stable, update, wanted }: FindRequest, plan: Plan): object {
+  const ends = outerEnds(plan);
+  const [start, end] = wanted.descending ? ends.toReversed() : ends;
+  return {
+    include_docs: true,
+    view_type: 'map',
+    reduce: false,
+    partition: null,
+    start_key: start,
+    end_key: end,
+    direction: wanted.descending ? 'rev' : 'fwd',
+    stable,
+    update,
+    conflicts,
+  };
+}
+
+/** The lowest and the highest key of all ranges in the index that {@link shownChoice} shows. */
+function outerEnds(plan: Plan): readonly [low: unknown, high: unknown] {
+  const greatest = '<MAX>';
+  if (plan.kind === 'nothing') return [null, null];
+  if (plan.kind === 'documents') return [plan.ids[0]?.low, plan.ids.at(-1)?.high ?? greatest];
+  const { ranges } = plan.kind === 'union' ? plan.scans[0]! : plan;
+  return [ranges[0]?.low ?? [], [...(ranges.at(-1)?.high ?? []), greatest]];
 }
 
 /** The indexes that were not chosen, with the reason in CouchDB's words. The next best comes first. */

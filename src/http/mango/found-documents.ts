@@ -15,7 +15,7 @@ import { ClientGone, type Exchange } from '../exchange/exchange.ts';
 import { afterRow } from '../input/turns.ts';
 import type { Bookmark } from './bookmark.ts';
 import type { FindRequest } from './find-request.ts';
-import { definitionOf } from './index-documents.ts';
+import { definitionOf, designIndexes } from './index-documents.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
@@ -191,7 +191,8 @@ async function* throughUnion(
 function openIndex({ database, exchange, request }: Finding, index: FieldIndex): Promise<OpenIndex> {
   const { indexes } = exchange.services;
   if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
-  return indexes.open(database, definitionOf(index), request.update ? 'true' : 'false');
+  const design = designIndexes(database, index.design);
+  return indexes.open(database, definitionOf(index), request.update ? 'true' : 'false', { design });
 }
 
 interface Row {

@@ -17,7 +17,7 @@ import { TercetError } from '../../errors.ts';
 import { normalSelector } from '../../query/mango/normal-selector.ts';
 import type { FieldIndex } from '../../query/mango/planner.ts';
 import { compileSelector } from '../../query/selector.ts';
-import type { IndexDefinition } from '../../services/indexes.ts';
+import type { DesignIndexes, IndexDefinition } from '../../services/indexes.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { type SortSpec, sortSpec } from './request-members.ts';
 
@@ -30,6 +30,7 @@ export interface StoredIndex extends FieldIndex {
 
 interface KnownDesign {
   readonly revision: string;
+  readonly definitions: DesignIndexes;
   readonly indexes: readonly StoredIndex[];
 }
 
@@ -52,12 +53,21 @@ export async function indexesOf(database: Database): Promise<readonly StoredInde
   for await (const rows of database.allDocuments(range)) {
     for (const { id, revision } of rows) {
       const design = before?.designs.get(id);
-      now.set(id, design?.revision === revision ? design : { revision, indexes: readIndexes(database, id) });
+      now.set(id, design?.revision === revision ? design : knownDesign(revision, readIndexes(database, id)));
     }
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
   known.set(database, { designChanges, designs: now, indexes });
   return indexes;
+}
+
+/** The indexes of one design document, as {@link indexesOf} read them last. */
+export function designIndexes(database: Database, design: string): DesignIndexes | undefined {
+  return known.get(database)?.designs.get(design)?.definitions;
+}
+
+function knownDesign(revision: string, indexes: readonly StoredIndex[]): KnownDesign {
+  return { revision, indexes, definitions: indexes.map(definitionOf) };
 }
 
 function readIndexes(database: Database, design: string): readonly StoredIndex[] {
@@ -71,7 +81,7 @@ function readIndexes(database: Database, design: string): readonly StoredIndex[]
 }
 
 /** Undefined for a view that is no valid index: replicated design documents are not checked. */
-function indexOfView(
+export function indexOfView(
   { design, name }: { readonly design: string; readonly name: string },
   view: unknown,
 ): StoredIndex | undefined {

@@ -51,12 +51,13 @@ export async function postIndex(exchange: Exchange, database: Database): Promise
 
 async function createIndex(exchange: Exchange, database: Database): Promise<void> {
   const body = await readJsonObject(exchange);
-  const wish = indexWish(required(body, 'index'));
+  const definition = required(body, 'index');
   requireKnown(body, ['index', 'type', 'name', 'ddoc', 'w', 'partitioned']);
   const type = textMember(body, 'type') ?? 'json';
   if (type === 'text' || type === 'nouveau')
     throw failure('not_implemented', `Indexes of type "${type}" are not offered by this node yet.`);
   if (type !== 'json') throw failure('invalid_index', `Invalid type for index: ${type}`);
+  const wish = indexWish(definition);
   if (member(body, 'partitioned') === true)
     throw failure('bad_request', 'Databases have no partitions on this node.');
   numberMember(body, 'w', { byDefault: 2, min: 1 });

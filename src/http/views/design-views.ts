@@ -1,0 +1,84 @@
+/** Reads the views of design documents. A member of the wrong type counts as missing: replicated documents are not checked. */
+
+import type { Database } from '../../database/database.ts';
+import type { DocumentRevision } from '../../database/model.ts';
+import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
+import { failure } from '../../errors.ts';
+import type { DesignIndexes, IndexDefinition, IndexReduce } from '../../services/indexes.ts';
+import { member } from '../input/json-guard.ts';
+import { definitionOf, indexLanguage, indexOfView } from '../mango/index-documents.ts';
+
+export interface View {
+  readonly definition: IndexDefinition;
+  readonly reduce: IndexReduce | undefined;
+}
+
+export interface DesignViews {
+  readonly revision: string;
+  readonly language: string;
+  readonly views: ReadonlyMap<string, View>;
+  /** In the order of the views. */
+  readonly definitions: DesignIndexes;
+}
+
+const designsMax = 100;
+const known = new WeakMap<Database, Map<string, DesignViews>>();
+
+/** @throws TercetError `not_found` */
+export function designViews(database: Database, name: string): DesignViews {
+  const outcome = database.read(`_design/${name}`);
+  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
+  const designs = known.get(database) ?? new Map<string, DesignViews>();
+  const before = designs.get(name);
+  if (before?.revision === outcome.document.revision) return before;
+  const design = readViews(outcome.document);
+  if (designs.size === designsMax) designs.clear();
+  known.set(database, designs.set(name, design));
+  return design;
+}
+
+/** Indexes that the design documents of a database define, for views and for queries. */
+export async function definitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
+  const found: IndexDefinition[] = [];
+  const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
+  for await (const rows of database.allDocuments(range)) {
+    for (const { document } of rows)
+      if (document !== undefined) found.push(...readViews(document).definitions);
+  }
+  return found;
+}
+
+function readViews({ body, id, revision }: DocumentRevision): DesignViews {
+  const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
+  const language = typeof design.language === 'string' ? design.language : 'javascript';
+  const written = objectIn(design, 'views');
+  // A function can load the modules in `views.lib`. Other changes of the design document leave the index valid.
+  const library = 'lib' in written ? { views: { lib: written.lib } } : {};
+  const views = new Map<string, View>();
+  for (const name of Object.keys(written)) {
+    const view = objectIn(written, name);
+    const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
+    const index = language === indexLanguage ? indexOfView({ design: id, name }, view) : undefined;
+    if (index !== undefined) views.set(name, { definition: definitionOf(index), reduce });
+    else if (name !== 'lib' && typeof view.map === 'string')
+      views.set(name, {
+        definition: { kind: 'map', source: view.map, library, ...optionsOf({ design, view }) },
+        reduce,
+      });
+  }
+  return { revision, language, views, definitions: [...views.values()].map(({ definition }) => definition) };
+}
+
+function optionsOf({ design, view }: { readonly design: JsonObject; readonly view: JsonObject }) {
+  const options = objectIn(design, 'options');
+  return {
+    ...(options.include_design === true && ({ includesDesigns: true } as const)),
+    ...(options.local_seq === true && ({ showsPlace: true } as const)),
+    ...(objectIn(view, 'options').collation === 'raw' && ({ collation: 'raw' } as const)),
+  };
+}
+
+function objectIn(object: JsonObject, name: string): JsonObject {
+  const value = member(object, name);
+  return isJsonObject(value) ? value : {};
+}
