@@ -71,6 +71,31 @@ describe('a merge whose other parent is known by name alone', () => {
   });
 });
 
+it('joins a path as a union would, whichever part of its history a replica knows', () => {
+  const cases = histories({ revisionsMax: 14, parentsMax: 3 }).chain((history) =>
+    fc.tuple(
+      fc.constant(history),
+      fc.subarray([...history]),
+      fc.constantFrom(...history),
+      fc.integer({ min: 1, max: 8 }),
+    ),
+  );
+  fc.assert(
+    fc.property(cases, ([history, known, { revision }, length]) => {
+      const { ids, start } = pathOf(graphOfAll(history), revision);
+      const told = path(start, ...ids.slice(0, length));
+      const names = told.ids.map((id, back) => revisionOf(start - back, id));
+      const branch = names.map((name, back) => ({
+        ...node(name, names.slice(back + 1, back + 2)),
+        stored: back === 0,
+      }));
+      const graph = graphOfAll(known);
+      expect(addPath(graph, told, stored, digest128).graph).toEqual(union(graph, graphOfAll(branch)));
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
 describe('the way back', () => {
   it('goes by first parents to the oldest known ancestor', () => {
     expect(pathOf(diamond, '3-d' as Revision)).toEqual(path(3, 'd', 'b', 'a'));

@@ -1,6 +1,6 @@
 /** Ten thousand people edited this document at once. A further edit must look at each revision only a few times. */
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { digest128 } from '../runtime/digest.ts';
 import { decodeGraph, encodeGraph } from './graph-codec.ts';
 import { stem, withoutRevisions } from './graph-trimming.ts';
@@ -85,6 +85,15 @@ describe('a document with 10,000 branches', () => {
     const { graph, visits } = counted(wide);
     work(graph);
     expect(visits()).toBeLessThan(6 * branches);
+  });
+
+  it('computes the tombstones of a merge once, however many of them a replication asks for', () => {
+    const sides = all.slice(0, 200);
+    const { graph } = addRevision(wide, edit(sides, 3));
+    const ends = sides.slice(1).map((side) => derivedTombstone(side, digest128));
+    const digest = vi.fn(digest128);
+    expect(missing(graph, ends, digest).missing).toEqual([]);
+    expect(digest).toHaveBeenCalledTimes(ends.length);
   });
 
   it('answers for all its revisions, and merges them all, in no more than a search for each', () => {
