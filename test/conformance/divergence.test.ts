@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
+import { httpChecks } from './divergence-http.ts';
 import { mangoChecks } from './divergence-mango.ts';
 import { singleLeaderChecks } from './divergence-single-leader.ts';
 import { viewChecks } from './divergence-views.ts';
@@ -343,6 +344,7 @@ const cluster: Checks = {
 };
 
 const access: Checks = {
+  ...httpChecks({ newDatabase, url: () => node.url }),
   'admin-party': async () => {
     expect((await request('GET', '/_session')).json.userCtx).toEqual({ name: null, roles: ['_admin'] });
     await expect(open({ dataDirectory: join(directory, 'wide'), listen: '0.0.0.0:0' })).rejects.toThrow(

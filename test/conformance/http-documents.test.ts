@@ -362,3 +362,13 @@ test('a purged revision is gone without a trace', async () => {
   expect([reply.status, reply.json.purged]).toEqual([201, { c: ['2-b'], none: [] }]);
   expect((await get('c')).json._rev).toBe('2-a');
 });
+
+test('a local document needs a name', async () => {
+  for (const path of ['_local', '_local/', '_local%2F'])
+    expect((await app.request('PUT', `${db}/${path}`, {})).json.error).toBe('bad_request');
+});
+
+test('no cache may repeat new ids', async () => {
+  const { headers, json } = await app.request('GET', '/_uuids?count=2');
+  expect([headers.get('cache-control'), json.uuids.length]).toEqual(['must-revalidate, no-cache', 2]);
+});

@@ -76,7 +76,8 @@ describe.each(strategyNames)('a %s database of three nodes', (strategy) => {
   });
 
   test.each([
-    ['feed=longpoll&heartbeat=10000.5', /10000\.5/],
+    ['feed=longpoll&heartbeat=10000.5', /Invalid heartbeat value/],
+    ['feed=longpoll&heartbeat=-1', /heartbeat value should be a positive/],
     ['feed=continuous&timeout=x', /integer/],
     ['feed=Longpoll', /Supported `feed` types/],
   ])('refuses a feed with %s as the mistake of its client', async (query, reason) => {

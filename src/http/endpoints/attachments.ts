@@ -24,6 +24,7 @@ import { parseRange } from '../input/ranges.ts';
 import { requireDocumentWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentTarget } from '../request/router.ts';
+import { locationHeader } from './document-writing.ts';
 
 const contentTypeDefault = 'application/octet-stream';
 const emptyBody = Buffer.from('{}');
@@ -125,7 +126,7 @@ export async function putAttachment(
     base,
     attachments: [...kept, { kind: 'stored', name, contentType, blob }],
   } as const;
-  await saveChange(exchange, database, change, 201);
+  await saveChange(exchange, database, change, 201, locationHeader(database, target.id, name));
 }
 
 /** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */
@@ -197,12 +198,13 @@ async function saveChange(
   database: Database,
   change: Change & { readonly attachments: readonly AttachmentEdit[] },
   status: 200 | 201,
+  headers: readonly string[] = [],
 ): Promise<void> {
   const { id, document, base, attachments } = change;
   const edit = documentEdit(exchange, { id, parsed: parsedChange(id, document, base) }, base, attachments);
   const [outcome] = await database.edit([edit], exchange.writeOptions);
   const revision = writtenRevision(outcome);
-  sendJson(exchange, status, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
+  sendJson(exchange, status, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
 }
 
 function parsedChange(

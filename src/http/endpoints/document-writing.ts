@@ -49,6 +49,7 @@ const tombstoneBody = Buffer.from('{}');
 
 export function putDocument(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   const { id } = target;
+  if (id === '_local' || id === '_local/') throw failure('bad_request', 'Invalid _local document id.');
   if (id.startsWith('_local/')) return putLocalDocument(exchange, database, target);
   const isRelated = exchange.header('content-type')?.toLowerCase().startsWith('multipart/related');
   if (isRelated) return putRelated(exchange, database, id);
@@ -317,14 +318,18 @@ function sendWritten(
   database: Database,
   { deleted = false, id, revision, stamp }: WrittenDocument,
 ): void {
-  const path = id.startsWith('_design/')
-    ? `_design/${encodeURIComponent(id.slice(8))}`
-    : encodeURIComponent(id);
-  const location = `/${encodeURIComponent(database.name)}/${path}`;
-  const headers = ['ETag', `"${revision}"`];
-  if (location.length <= locationLengthMax) headers.push('Location', location);
+  const headers = ['ETag', `"${revision}"`, ...locationHeader(database, id)];
   const written = { ok: true, id, rev: revision };
   // A PUT that deletes creates nothing, so its status is not 201.
   const status = deleted && exchange.method === 'PUT' ? 200 : 201;
   sendJson(exchange, status, stamp === undefined ? written : { ...written, stamp }, headers);
+}
+
+export function locationHeader({ name }: Database, id: string, attachment?: string): readonly string[] {
+  const path = id.startsWith('_design/')
+    ? `_design/${encodeURIComponent(id.slice(8))}`
+    : encodeURIComponent(id);
+  const below = attachment === undefined ? '' : `/${encodeURIComponent(attachment)}`;
+  const location = `/${encodeURIComponent(name)}/${path}${below}`;
+  return location.length <= locationLengthMax ? ['Location', location] : [];
 }

@@ -4,7 +4,7 @@ import { failure } from '../../errors.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
 import { holdBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
+import { sendJson, writeHead } from '../exchange/respond.ts';
 import { member } from '../input/json-guard.ts';
 import { count } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
@@ -41,7 +41,25 @@ export function uuids(exchange: Exchange): void {
   const wanted = count(exchange.query, 'count') ?? 1;
   if (wanted > uuidsMax) throw failure('bad_request', 'count parameter too large');
   const list = Array.from({ length: wanted }, ascendingId);
-  sendJson(exchange, 200, { uuids: list }, ['Pragma', 'no-cache']);
+  const text = `${JSON.stringify({ uuids: list })}\n`;
+  // A cache that repeated this answer would give two clients the same ids.
+  const uncached = [
+    'Cache-Control',
+    'must-revalidate, no-cache',
+    'Pragma',
+    'no-cache',
+    'ETag',
+    `"${ascendingId()}"`,
+  ];
+  writeHead(exchange, 200, [
+    'Content-Type',
+    'application/json',
+    'Content-Length',
+    String(text.length),
+    ...uncached,
+  ]);
+  exchange.response.end(text);
+  exchange.shared.answers.watch(exchange.response);
 }
 
 export function membership(exchange: Exchange): void {

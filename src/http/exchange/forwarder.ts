@@ -69,6 +69,7 @@ const notRelayed: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'upgrade',
   'date',
+  'x-couch-request-id',
 ]);
 
 export interface Destination {

@@ -38,6 +38,9 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   let all = cors === undefined ? headers : [...headers, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
   if (answerMark !== undefined) all = [...all, ...answerMark.headers()];
+  const requestId = exchange.header('x-couch-request-id');
+  if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId))
+    all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
   if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(request));
   if (exchange.shared.connections.closesAfter(request, told === 503)) response.shouldKeepAlive = false;

@@ -92,8 +92,14 @@ function timingOf(query: Query): Timing {
   }
   const timeoutMs = timeout === undefined ? undefined : Math.min(timeout, timerMsMax);
   if (text === 'true') return { heartbeatMs: limits.changesHeartbeatMsDefault, timeoutMs };
-  const heartbeat = count(query, 'heartbeat') ?? 0;
-  if (heartbeat === 0) {
+  if (!/^-?\d+$/.test(text)) {
+    throw failure(
+      'bad_request',
+      'Invalid heartbeat value. Expecting a positive integer value (in milliseconds).',
+    );
+  }
+  const heartbeat = Number(text);
+  if (heartbeat <= 0) {
     throw failure('bad_request', 'The heartbeat value should be a positive integer (in milliseconds).');
   }
   const heartbeatMs = Math.min(Math.max(heartbeat, heartbeatMsMin), limits.changesHeartbeatMsDefault);
