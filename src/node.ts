@@ -223,7 +223,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
 
   // Services for clients.
   const users = () => (databases.has('_users') ? databases.get('_users') : undefined);
-  const written = new WrittenSettings({ ...ports, users });
+  const written = new WrittenSettings({ ...base, users });
   const access = await createNodeAccess(settings, { ...base, cluster, identity, written });
   const indexes = parts.add(
     new NodeIndexes({

@@ -2,18 +2,22 @@
  * Settings that admins write over HTTP, as CouchDB's clients do: admins and their passwords, and the origins of web
  * pages that may use the node.
  *
- * They are one local document of `_users`. The group's log takes it to every node, it lasts as long as the users do,
+ * They are one local document of `_users`. The group's log takes it to every node, it outlasts a deletion of `_users`,
  * and no replication copies it to another cluster.
  */
 
 import type { Database } from '../database/database.ts';
+import { keptSettings, settingsDocumentId } from '../database/settings-document.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { AdminSettings, SettingSections } from '../services/services.ts';
+import type { Store } from '../store/store.ts';
 
 export interface WrittenSettingsContext {
   /** The database `_users`; undefined when this node has none. */
   readonly users: () => Database | undefined;
+  /** Has the settings while `_users` is deleted. */
+  readonly store?: Store;
   readonly clock: Clock;
 }
 
@@ -21,8 +25,6 @@ interface Known {
   readonly revision: string | undefined;
   readonly sections: SettingSections;
 }
-
-const documentId = '_local/tercet-settings';
 
 /**
  * Every request asks for settings, so they are read at most this often. A change made at another node counts after
@@ -56,7 +58,9 @@ export class WrittenSettings implements AdminSettings {
    */
   #read(known: Known | undefined): Known {
     try {
-      const stored = this.#context.users()?.readLocal(documentId);
+      const { store } = this.#context;
+      const users = this.#context.users();
+      const stored = users === undefined ? store && keptSettings(store) : users.readLocal(settingsDocumentId);
       if (known !== undefined && known.revision === stored?.revision) return known;
       return { revision: stored?.revision, sections: parseSections(stored?.body) };
     } catch (error) {
@@ -85,7 +89,7 @@ export class WrittenSettings implements AdminSettings {
       );
     }
     for (let attempt = 1; ; attempt += 1) {
-      const stored = users.readLocal(documentId);
+      const stored = users.readLocal(settingsDocumentId);
       const sections = new Map(parseSections(stored?.body));
       for (const { section, name, value } of values) {
         const changed = new Map(sections.get(section));
@@ -94,7 +98,7 @@ export class WrittenSettings implements AdminSettings {
         sections.set(section, changed);
       }
       try {
-        await users.writeLocal(documentId, stored?.revision, formatSections(sections));
+        await users.writeLocal(settingsDocumentId, stored?.revision, formatSections(sections));
         this.refresh();
         return;
       } catch (error) {

@@ -21,6 +21,7 @@ import { isLogged } from '../strategies.ts';
 import type { Database } from './database.ts';
 import { openDatabase } from './database.ts';
 import type { Replication } from './model.ts';
+import { keepSettings, returnSettings } from './settings-document.ts';
 import type { Judge } from './validation.ts';
 import type { Writes } from './writes.ts';
 
@@ -161,6 +162,7 @@ export class Databases {
       const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
       await store.commit([
         taken,
+        ...returnSettings(store, name, number),
         { kind: 'put', key: catalogKey(name), value: Buffer.from(JSON.stringify(record)) },
       ]);
       const database = await this.load(name, record);
@@ -358,6 +360,7 @@ export class Databases {
     await this.#context.store.commit([
       { kind: 'delete', key: catalogKey(name) },
       { kind: 'put', key: droppedKey(number), value: Buffer.from(name) },
+      ...keepSettings(this.#context.store, name, number),
       ...withIt,
     ]);
     this.#forget(name);

@@ -145,7 +145,7 @@ function encodeLocal(count: number, body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-function decodeLocal(id: string, record: Uint8Array): LocalDocument {
+export function decodeLocal(id: string, record: Uint8Array): LocalDocument {
   const count = new DataView(record.buffer, record.byteOffset).getUint32(0);
   return { id, revision: `0-${count}`, body: record.subarray(4) };
 }

@@ -12,6 +12,7 @@
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
  *   S                          the stage of a node that is being filled: see cluster/wholeness/stage.ts
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
+ *   W                          written settings, while `_users` is deleted: see database/settings-document.ts
  *   H owner* number            what a replica that did not answer has to be told: see leaderless/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
@@ -53,6 +54,7 @@ const DATABASE = 0x44;
 const GROUP = 0x46;
 const APPLIED = 0x47;
 const HINT = 0x48;
+const WRITTEN_SETTINGS = 0x57;
 const FORMER_LOGS = 0x4c;
 const REGION = 0x45;
 const STAGE = 0x53;
@@ -128,6 +130,8 @@ export const unconfirmedRange: KeyRange = {
 export function unconfirmedIdentityOf(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
+
+export const writtenSettingsKey: Uint8Array = Uint8Array.of(WRITTEN_SETTINGS);
 
 export function catalogKey(name: string): Uint8Array {
   return prefixed(CATALOG, encoder.encode(name));

@@ -40,6 +40,9 @@ export async function createDatabase(exchange: Exchange): Promise<void> {
   } else if (isPulled(wanted)) await databases.create(name);
   else throw notOffered(wanted.strategy);
   if (resolver !== undefined) await databases.get(name).setResolver(resolver);
+  // A node that joined while `_users` was deleted has kept no settings, so the log brings them again.
+  const { settings } = exchange.services;
+  if (name === '_users' && settings !== undefined && settings.sections().size > 0) await settings.write([]);
   sendJson(exchange, 201, { ok: true }, ['Location', `/${encodeURIComponent(name)}`]);
 }
 
