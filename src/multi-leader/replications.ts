@@ -98,7 +98,7 @@ async function replicate(
   const running = scheduler.find(id);
   if (running !== undefined) {
     if (request.continuous) return answer;
-    if (running.job !== undefined) return oneShotAnswer(await running.job.ended);
+    if (running.job !== undefined) return oneShotAnswer(request, await running.job.ended);
     throw failure('conflict', 'The same replication is already waiting for its turn.');
   }
   if (request.continuous) {
@@ -108,7 +108,7 @@ async function replicate(
   return new Promise((resolve, reject) => {
     scheduler.add(request, { kind: 'request' }, (end) => {
       try {
-        resolve(oneShotAnswer(end));
+        resolve(oneShotAnswer(request, end));
       } catch (error) {
         reject(error);
       }
@@ -138,11 +138,19 @@ async function cancel(
   return { status: 200, body: { ok: true, _local_id: id } };
 }
 
-function oneShotAnswer({ outcome, error, report }: JobEnd): ReplicateAnswer {
+function oneShotAnswer(
+  { selection }: ReplicationRequest,
+  { outcome, error, report }: JobEnd,
+): ReplicateAnswer {
   if (outcome.kind === 'completed') {
     const entry = report?.history[0];
     const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq;
-    return { status: 200, body: { ok: true, ...(isQuiet ? { no_changes: true } : {}), ...report } };
+    // For named documents, CouchDB's clients look for the counts at the top.
+    const counts = selection.documentIds && entry;
+    return {
+      status: 200,
+      body: { ok: true, ...(isQuiet ? { no_changes: true } : {}), ...counts, ...report },
+    };
   }
   if (outcome.kind === 'stopped') throw failure('service_unavailable', 'The replication was cancelled.');
   switch (error) {

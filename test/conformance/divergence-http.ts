@@ -63,6 +63,15 @@ export function httpChecks({ newDatabase, url }: Context): Record<string, () => 
       });
       expect((await call(url(), 'DELETE', `${await newDatabase()}?rev=1-a`)).body.reason).toContain('?rev=');
     },
+    'replication-reports': async () => {
+      const [source, target] = [(await newDatabase()).slice(1), (await newDatabase()).slice(1)];
+      const copy = async (id: string) => {
+        await ok(url(), 'PUT', `/${source}/${id}`, {});
+        return ok(url(), 'POST', '/_replicate', { source, target, doc_ids: ['a', 'b'] });
+      };
+      expect(await copy('a')).toMatchObject({ docs_written: 1, history: [{ start_last_seq: '0' }] });
+      expect(await copy('b')).toMatchObject({ history: [{ docs_written: 1 }, { docs_written: 1 }] });
+    },
     sizes: async () => {
       const path = await newDatabase();
       await ok(url(), 'PUT', `${path}/a`, {});
