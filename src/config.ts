@@ -5,6 +5,8 @@
  * for the command and for programs that embed a node.
  */
 
+import { type PerUserOptions, perUserSettings } from './per-user-settings.ts';
+
 export const limits = {
   documentBytesMax: 8_000_000,
   /** The size of a JSON body without its larger attachments, which are not held in memory. */
@@ -92,7 +94,7 @@ export type FollowerWrites = (typeof followerWays)[number];
 export type Topology = 'all' | 'ring' | `star:${string}`;
 
 /** The options of `openNode`. All but the data directory have a default. */
-export interface NodeOptions {
+export interface NodeOptions extends PerUserOptions {
   /** Where the node keeps its data; made when absent. */
   readonly dataDirectory: string;
   /** The node's name, unique in its cluster. Default `n1`. */
@@ -204,6 +206,8 @@ export interface NodeSettings {
   readonly tls: TlsSettings;
   readonly corsOrigins: readonly string[];
   readonly sessionMs: number;
+  /** The values of `couch_peruser` that options fix. */
+  readonly perUser: ReadonlyMap<string, string>;
   readonly logLevel: LogLevel;
   readonly limits: AdjustableLimits;
 }
@@ -252,6 +256,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
     tls: tlsSettings(options),
     corsOrigins: (options.corsOrigins ?? []).map(originOf),
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
+    perUser: perUserValues(options),
     logLevel: options.logLevel ?? 'warn',
     limits: resolveLimits(options.limits ?? {}),
   };
@@ -423,6 +428,17 @@ function checkedAdmins(admins: Readonly<Record<string, string>>): ReadonlyMap<st
     }
   }
   return new Map(Object.entries(admins));
+}
+
+function perUserValues(options: PerUserOptions): ReadonlyMap<string, string> {
+  const values = new Map<string, string>();
+  for (const [name, { flag, option, pattern, rule }] of Object.entries(perUserSettings)) {
+    const value = options[option]?.toString();
+    if (value === undefined) continue;
+    if (!pattern.test(value)) throw new OptionsError(`${flag} must be ${rule}, not "${value}".`);
+    values.set(name, value);
+  }
+  return values;
 }
 
 function sessionMs(minutes: number): number {

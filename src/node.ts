@@ -50,7 +50,7 @@ import { systemRandom } from './runtime/system-random.ts';
 import type { Strategies } from './services/strategy.ts';
 import { SingleLeader } from './single-leader/single-leader.ts';
 import { checkNodeVersion } from './version.ts';
-import { createNodeAccess, requireWriter } from './wiring/access.ts';
+import { createNodeAccess, createUserDatabases, requireWriter } from './wiring/access.ts';
 import { clusterRules } from './wiring/cluster.ts';
 import { createDatabases, followPlace, identify, loadDatabases, openStore } from './wiring/disk.ts';
 import { createNodeApp } from './wiring/http.ts';
@@ -224,7 +224,8 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   // Services for clients.
   const users = () => (databases.has('_users') ? databases.get('_users') : undefined);
   const written = new WrittenSettings({ ...base, users });
-  const access = await createNodeAccess(settings, { ...base, cluster, identity, written });
+  const userDatabases = createUserDatabases(settings, { ...base, cluster, written });
+  const access = await createNodeAccess(settings, { ...base, cluster, identity, userDatabases, written });
   const indexes = parts.add(
     new NodeIndexes({
       ...base,
@@ -247,7 +248,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients },
-      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness },
+      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness, userDatabases },
     },
   );
 
@@ -264,6 +265,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   };
   parts.add({ start, close: app.close });
   parts.add(transport);
+  parts.add(userDatabases.upkeep);
   parts.add(links);
   parts.add(new MovingIn({ ...base, scheduler, moving }));
   parts.add(drops);

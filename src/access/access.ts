@@ -22,7 +22,7 @@ import { hashPassword, isQuick, iterationsDefault, type PasswordHash, verifyPass
 import { type PeerProofs, peerProofs } from './peer-proof.ts';
 import { type SessionCookies, sessionCookies } from './session-cookie.ts';
 import { boundedSlowWork } from './slow-work.ts';
-import { userDocumentHooks } from './user-documents.ts';
+import { type UserDocumentsContext, userDocumentHooks, userIdPrefix } from './user-documents.ts';
 
 export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<AdminsContext, 'hash'> {
   /** The secret that the nodes of the cluster share. */
@@ -34,6 +34,7 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
    * with.
    */
   readonly catchUp?: () => Promise<void>;
+  readonly beforeCreation?: UserDocumentsContext['beforeCreation'];
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number;
   /** How long a session lasts without a request. */
@@ -92,11 +93,12 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   const proofs = context.secret === undefined ? undefined : peerProofs(context.secret, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = userDocumentHooks({
+    beforeCreation: context.beforeCreation,
     current: (id) => {
       const stored = context.readUser(id);
       return stored && JSON.parse(Buffer.from(stored.body).toString());
     },
-    // Only users who have signed in may write a user document.
+    // Only users who have signed in reach these hooks.
     hash: (password) => slowWork.run({ kind: 'familiar' }, () => hash(password)),
   });
   const byCookie = (credentials: Credentials) => accountOfCookie(credentials, cookies, accounts.find, clock);
@@ -118,6 +120,17 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       const principal = await logins.check({ name, password }, remoteAddress, 'cookie');
       const tag = accounts.find(name)?.sessionTag ?? '';
       return { principal, setCookie: cookies.issue(name, tag, clock.now()) };
+    },
+    async signUp(document, address) {
+      const name = String(document._id).slice(userIdPrefix.length);
+      if (admins.find(name) !== undefined) throw failure('conflict');
+      const ofStranger = userDocumentHooks({
+        beforeCreation: context.beforeCreation,
+        current: () => undefined,
+        hash: (password) => slowWork.run({ kind: 'stranger', address }, () => hash(password)),
+      });
+      // The rules for a user's own document apply: it gets no roles, and no hash of the client's choice.
+      return ofStranger.beforeEdit(document, { ...anonymous, name });
     },
     closedSessionCookie: cookies.closed,
     renewedSessionCookie(credentials) {

@@ -39,7 +39,7 @@ function isDatabaseAdmin(principal: Principal, security: SecurityObject): boolea
   return principal.isAdmin || belongs(principal, security.admins);
 }
 
-function isPublic({ members }: SecurityObject): boolean {
+export function isPublic({ members }: SecurityObject): boolean {
   return members.names.length === 0 && members.roles.length === 0;
 }
 

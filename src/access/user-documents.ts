@@ -21,6 +21,10 @@ export interface UserDocumentsContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
   readonly current: (id: string) => JsonObject | undefined;
   readonly hash: (password: string) => Promise<PasswordHash>;
+  /** Runs before a client creates a user, and may refuse that. */
+  readonly beforeCreation?:
+    | ((name: string, how: { readonly isReplicated: boolean }) => Promise<void>)
+    | undefined;
 }
 
 export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks {
@@ -34,6 +38,8 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       const current = context.current(id);
       if (edit._deleted === true) return edit;
       checkUserDocument(edit, principal, current);
+      if (current === undefined)
+        await context.beforeCreation?.(String(edit.name), { isReplicated: edit._rev !== undefined });
       return withHash(edit, principal, current, context);
     },
     beforeRead: requireOwn,

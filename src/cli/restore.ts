@@ -137,7 +137,8 @@ function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError 
  * databases.
  */
 function inRounds(names: readonly string[]): readonly (readonly string[])[] {
-  if (!names.includes('_users') || !names.some((name) => name.startsWith('userdb-'))) return [names];
+  // The name of such a database ends in hex digits, whatever its prefix is.
+  if (!names.includes('_users') || !names.some((name) => /[0-9a-f]{2}$/.test(name))) return [names];
   return [names.filter((name) => name !== '_users'), ['_users']];
 }
 

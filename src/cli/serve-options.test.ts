@@ -42,6 +42,10 @@ test('every flag has its environment variable and its key in the config file, an
     'tls-optional': 'on',
     'cors-origins': 'http://a,http://b',
     'session-minutes': '30',
+    'per-user': 'on',
+    'per-user-strategy': 'multi-leader',
+    'per-user-prefix': 'home-',
+    'per-user-delete': 'on',
     'log-level': 'debug',
     config: 'node.json',
   };

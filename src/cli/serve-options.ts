@@ -82,6 +82,16 @@ export const serveFlags = {
     value: 'MINUTES',
     help: 'How long a signed-in user may be idle (default 1440, a day). The same on\nall nodes.',
   },
+  'per-user': {
+    value: 'SWITCH',
+    help: 'on: each user gets a private database (see docs/per-user.md). This flag and the\nnext three are the same on all nodes.',
+  },
+  'per-user-strategy': {
+    value: 'NAME',
+    help: 'Their strategy: single-leader (default), multi-leader or leaderless.',
+  },
+  'per-user-prefix': { value: 'TEXT', help: 'The start of their names (default userdb-).' },
+  'per-user-delete': { value: 'SWITCH', help: "on: deleting a user deletes the user's database." },
   'log-level': { value: 'LEVEL', help: `One of ${logLevels.join(', ')} (default info).` },
   config: { value: 'FILE', help: 'JSON file with any of these, without dashes in front, and "limits".' },
 } as const satisfies FlagTable;
@@ -154,6 +164,10 @@ function toOptions(
     tlsOptional: readSwitch('tls-optional', one('tls-optional')),
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
+    perUser: readSwitch('per-user', one('per-user')),
+    perUserStrategy: one('per-user-strategy'),
+    perUserPrefix: one('per-user-prefix'),
+    perUserDelete: readSwitch('per-user-delete', one('per-user-delete')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
   const given = Object.entries(present).filter(([, value]) => value !== undefined);

@@ -43,6 +43,7 @@ import {
   showRevisionsLimit,
   showSecurity,
 } from './endpoints/settings.ts';
+import { signUp } from './endpoints/sign-up.ts';
 import { describeViews, queryView, refuseTemporaryView } from './endpoints/views.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import { explain } from './mango/explain.ts';
@@ -211,6 +212,7 @@ export const routes: Routes = {
     '_temp_view',
     '_shards',
   ]),
+  signUp,
   document: document('document', {
     GET: readDocument,
     PUT: putDocument,

@@ -33,6 +33,8 @@ export const messages = {
   clusterEdits: { kind: 35, form: 'request', by: 'log/replicated-log.ts' },
   /** A deposed leader brings the writes that it alone had to the present one. */
   lateWrites: { kind: 36, form: 'request', by: 'single-leader/single-leader.ts' },
+  /** A node asks the leader for the database of a user whose request waits for it. */
+  userDatabase: { kind: 37, form: 'request', by: 'per-user/user-databases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
   departure: { kind: 40, form: 'request', by: 'cluster/departures.ts' },
   /** A node that is being filled asks whether another one is whole, and which regions it knows. */

@@ -12,6 +12,7 @@ import type { Indexes } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
 import type { Strategies } from './strategy.ts';
 import type { TlsServices } from './tls-services.ts';
+import type { UserDatabaseServices } from './user-databases.ts';
 import type { Wholeness } from './wholeness.ts';
 
 /** The sender of a request, after authentication. */
@@ -57,6 +58,11 @@ export interface Access {
     remoteAddress: string,
   ): Promise<{ principal: Principal; setCookie: string }>;
   readonly editorTokens: EditorTokens;
+  /**
+   * Checks the document of a person who signs up, and returns the document to store.
+   * @throws TercetError `forbidden`, `bad_request`, `conflict`, `too_many_requests`
+   */
+  signUp(document: JsonObject, remoteAddress: string): Promise<JsonObject>;
   /** The Set-Cookie value that ends a session. */
   closedSessionCookie(): string;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
@@ -440,6 +446,7 @@ export interface Services {
   /** The indexes of views and Mango queries. */
   readonly indexes?: Indexes;
   readonly collaboration?: Collaboration;
+  readonly userDatabases?: UserDatabaseServices;
   readonly departures?: Departures;
   readonly owners?: OwnersService;
   readonly region?: RegionServices;

@@ -11,8 +11,13 @@ import type { NodeStage } from '../cluster/wholeness/stage.ts';
 import type { NodeSettings } from '../config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentRevision } from '../database/model.ts';
+import { adminsOnly } from '../database/settings.ts';
 import { failure } from '../errors.ts';
+import { objectParameters } from '../http/input/parameters.ts';
+import { replicationChoice } from '../http/input/replication-parameters.ts';
 import type { ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
+import { isNamedAfter } from '../per-user/ownership.ts';
+import { UserDatabases, type UserDatabasesContext } from '../per-user/user-databases.ts';
 import type { Log } from '../runtime/log.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import type { Access } from '../services/services.ts';
@@ -25,11 +30,12 @@ interface AccessContext {
   readonly peerSecret: string | undefined;
   readonly stage: NodeStage;
   readonly written: WrittenSettings;
+  readonly userDatabases: UserDatabases;
 }
 
 export function createNodeAccess(
   { admins, secret, sessionMs }: NodeSettings,
-  { cluster, databases, identity, log, peerSecret, stage, written }: AccessContext,
+  { cluster, databases, identity, log, peerSecret, stage, userDatabases, written }: AccessContext,
 ): Promise<Access> {
   return createAccess({
     admins,
@@ -37,6 +43,7 @@ export function createNodeAccess(
     secret: peerSecret,
     clock: systemClock,
     settings: written,
+    beforeCreation: (name, how) => userDatabases.upkeep.beforeCreation(name, how),
     tell: (text) => log.warn({}, text),
     readUser: (id) => readUser({ cluster, databases, stage }, id),
     // Without a quorum, the users and settings that are here have to be enough.
@@ -46,6 +53,24 @@ export function createNodeAccess(
         .then(nothing, nothing)
         .then(() => written.refresh()),
     cookieSecret: Buffer.from(cookieSecretOf(secret) ?? identity.cookieSecret),
+  });
+}
+
+export function createUserDatabases(
+  { perUser }: NodeSettings,
+  context: Omit<UserDatabasesContext, 'byOption' | 'replicationOf'> & Pick<AccessContext, 'written'>,
+): UserDatabases {
+  const { cluster, databases, written } = context;
+  // The commit that changes a setting also starts the upkeep, which has to see the new value.
+  databases.onCommit((name) => name === '_users' && written.refresh());
+  return new UserDatabases({
+    ...context,
+    byOption: perUser,
+    replicationOf: (strategy) =>
+      replicationChoice(objectParameters({ strategy }), {
+        nodes: cluster.ownersMax() ?? 1,
+        standard: 'single-leader',
+      }),
   });
 }
 
@@ -85,6 +110,10 @@ function cookieSecretOf(secret: string | undefined): string | undefined {
 export const requireWriter: ForwardedEditsContext['requireWriter'] = (onBehalfOf, database) => {
   const principal = parseOnBehalfOf(onBehalfOf);
   if (principal === undefined) throw failure('unauthorized');
+  // The leader of a region may hear of a new user's rights later than its follower. The follower then sends the whole request,
+  // which waits for them.
+  if (!principal.isAdmin && database.security() === adminsOnly && isNamedAfter(database.name, principal.name))
+    throw failure('not_leader');
   if (!principal.isAdmin) requireDatabaseMember(principal, database.security());
   return principal;
 };

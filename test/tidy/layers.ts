@@ -3,7 +3,12 @@
  * everyone knows (`everywhere`). Lower layers come first. Each import that is named here exists: a new one is a decision.
  */
 
-export const everywhere: readonly string[] = ['src/errors.ts', 'src/config.ts', 'src/strategies.ts'];
+export const everywhere: readonly string[] = [
+  'src/errors.ts',
+  'src/config.ts',
+  'src/strategies.ts',
+  'src/per-user-settings.ts',
+];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */
 export const wiring: readonly string[] = [
@@ -22,7 +27,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   store: [],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store'],
   services: ['replication', 'leaderless/core', 'store', 'database'],
-  access: ['runtime', 'database', 'services'],
+  access: ['runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
   peers: ['runtime'],
   'log/group/raft': ['replication'],
@@ -122,6 +127,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'store',
     'database',
     'services',
+    'access',
     'http/input',
     'http/exchange',
     'http/feeds',
@@ -212,6 +218,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'multi-leader',
   ],
   'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
+  'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
 };
 
 /** The same inputs must give the same outputs here, in the simulator and in the browser. */

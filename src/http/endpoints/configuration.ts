@@ -1,11 +1,12 @@
 /**
  * `/_node/{name}/_config`: the node's settings in CouchDB's sections. Most come from the node's options and are read-only.
- * Admins and the allowed origins can be written, as Fauxton and set-up scripts do; such a change is permanent and counts for
- * all nodes of the cluster. A setting that an option fixes is refused with the name of that option.
+ * Admins, allowed origins and the settings for users can be written, as Fauxton and set-up scripts do; such a change is permanent
+ * and counts for all nodes of the cluster. A setting that an option fixes is refused with the name of that option.
  */
 
 import { OptionsError } from '../../config.ts';
 import { failure, type TercetError } from '../../errors.ts';
+import { perUserSettings } from '../../per-user-settings.ts';
 import { readJson } from '../exchange/body.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -15,9 +16,19 @@ import { goToLeader } from '../request/at-leader.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
+const perUser = new Map(
+  Object.entries(perUserSettings).map(([name, setting]) => [`couch_peruser/${name}`, { name, ...setting }]),
+);
+
 /** Settings that can be written, besides admins, with the check of their values. */
 const writable: Readonly<Record<string, (value: string) => boolean>> = {
   'chttpd/enable_cors': isSwitch,
+  'couchdb/users_db_security_editable': isSwitch,
+  // Databases have no shards, so their number changes nothing.
+  'couch_peruser/q': (value) => /^[1-9]\d*$/.test(value),
+  ...Object.fromEntries(
+    [...perUser].map(([place, { pattern }]) => [place, (value: string) => pattern.test(value)]),
+  ),
   ...Object.fromEntries(Object.entries(corsValues).map(([name, isValue]) => [`cors/${name}`, isValue])),
 };
 
@@ -78,12 +89,17 @@ function check(place: string, value: string): void {
     if (error instanceof OptionsError) throw failure('bad_request', error.message);
     throw error;
   }
-  throw failure('bad_request', `${place} cannot be ${JSON.stringify(value)}.`);
+  const rule = perUser.get(place)?.rule;
+  throw failure(
+    'bad_request',
+    `${place} cannot be ${JSON.stringify(value)}${rule ? `: write ${rule}` : ''}.`,
+  );
 }
 
 /** @throws TercetError `forbidden` with the option that sets this value */
-function refuseUnwritable({ services: { http, settings } }: Exchange, place: string): void {
-  if (settings === undefined || !Object.hasOwn(writable, place)) {
+function refuseUnwritable({ services: { http, settings, userDatabases } }: Exchange, place: string): void {
+  const owner = perUser.has(place) ? userDatabases : settings;
+  if (owner === undefined || !Object.hasOwn(writable, place)) {
     const option = Object.hasOwn(options, place) ? options[place] : undefined;
     throw failure(
       'forbidden',
@@ -92,7 +108,10 @@ function refuseUnwritable({ services: { http, settings } }: Exchange, place: str
         : `${place} is an option of the node: start it with ${option}.`,
     );
   }
-  if (http.isCorsByOption === true) {
+  const ofUsers = perUser.get(place);
+  if (ofUsers !== undefined && userDatabases?.byOption.has(ofUsers.name) === true)
+    throw failure('forbidden', `${ofUsers.flag} sets ${place}: change it there, or start the nodes without.`);
+  if (http.isCorsByOption === true && place.includes('cors')) {
     const reason =
       '--cors-origins says which pages this node lets in: change it there, or start the node without.';
     throw failure('forbidden', reason);
@@ -106,7 +125,7 @@ function currentName(section: string): string {
 }
 
 function configuration(exchange: Exchange): Sections {
-  const { access, http, node, settings } = exchange.services;
+  const { access, http, node, settings, userDatabases } = exchange.services;
   const { cors, limits } = http;
   const written = settings?.sections().get('cors');
   const { credentials, headers, maxAgeSeconds, methods, origins } = cors ?? defaultCorsSettings;
@@ -116,9 +135,12 @@ function configuration(exchange: Exchange): Sections {
       enable_cors: String(cors !== undefined),
       max_http_request_size: String(limits.requestBodyBytesMax),
     },
+    ...(userDatabases && { couch_peruser: userDatabases.section() }),
     couchdb: {
       max_attachment_size: String(limits.attachmentBytesMax),
       max_document_size: String(limits.documentBytesMax),
+      users_db_security_editable:
+        settings?.sections().get('couchdb')?.get('users_db_security_editable') ?? 'false',
       uuid: node.clusterUuid,
     },
     cors: {

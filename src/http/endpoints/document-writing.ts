@@ -313,7 +313,7 @@ interface WrittenDocument {
   readonly stamp?: Stamp | undefined;
 }
 
-function sendWritten(
+export function sendWritten(
   exchange: Exchange,
   database: Database,
   { deleted = false, id, revision, stamp }: WrittenDocument,

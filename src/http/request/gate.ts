@@ -6,9 +6,10 @@
  * document, and the hooks decide. Its lists are for admins.
  */
 
+import { isPublic } from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { peerProofHeader } from '../../access/peer-proof.ts';
-import { metricsRole } from '../../access/user-documents.ts';
+import { metricsRole, userIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -105,4 +106,21 @@ export function requireDocumentWrite(exchange: Exchange, database: Database, id:
 
 export function documentHooks(exchange: Exchange, database: Database): DocumentHooks | undefined {
   return exchange.services.access.documentHooks?.(database.name);
+}
+
+/**
+ * Whether the request creates a user without the rights of an admin, and may. As in CouchDB, an operator opens `_users` for that in
+ * two steps: by a setting, and by a `_security` without members.
+ */
+export function isSignUp({ method, principal, segments, services }: Exchange, database: Database): boolean {
+  if (database.name !== '_users' || principal.isAdmin || segments.length > 2) return false;
+  const [, id] = segments;
+  const own = principal.name === undefined ? undefined : userIdPrefix + principal.name;
+  const isCreation =
+    id === undefined
+      ? method === 'POST' && own === undefined
+      : method === 'PUT' && id.startsWith(userIdPrefix) && id !== own;
+  const isAllowed =
+    services.settings?.sections().get('couchdb')?.get('users_db_security_editable') === 'true';
+  return isCreation && isAllowed && isPublic(database.security());
 }

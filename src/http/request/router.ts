@@ -14,6 +14,7 @@ import {
   authenticate,
   type DatabaseLevel,
   documentHooks,
+  isSignUp,
   requireDatabaseLevel,
   requireServerLevel,
   type ServerLevel,
@@ -59,6 +60,7 @@ export interface Routes {
   readonly inDatabase: ReadonlyMap<string, Methods<DatabaseEndpoint>>;
   /** Names in `server` and `inDatabase` whose handlers read further segments. All other names end the path. */
   readonly open: ReadonlySet<string>;
+  readonly signUp: DatabaseEndpoint['handle'];
   readonly document: Methods<DocumentEndpoint>;
   readonly attachment: Methods<DocumentEndpoint>;
   /** Paths below a design document, by their first segment. */
@@ -100,7 +102,19 @@ function route(routes: Routes, exchange: Exchange, first: string | undefined): O
     if (methods === undefined || isBelow(routes, exchange, 0)) throw failure('not_found', 'missing');
     return onServer(exchange, methods);
   }
-  return inDatabase(routes, exchange, first);
+  const ready = userDatabaseReady(exchange, first);
+  return ready === undefined
+    ? inDatabase(routes, exchange, first)
+    : ready.then(() => inDatabase(routes, exchange, first));
+}
+
+/** An admin who creates the database of a user does not wait for the cluster to do the same. */
+function userDatabaseReady(
+  { method, principal, segments, services }: Exchange,
+  name: string,
+): Promise<void> | undefined {
+  const isCreation = segments.length === 1 && method === 'PUT';
+  return isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
 }
 
 function onServer(exchange: Exchange, methods: Methods<ServerEndpoint>): Outcome {
@@ -153,6 +167,7 @@ function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
   const second = segments[1];
   if (second === undefined && routes.databaseName.has(method)) return onServer(exchange, routes.databaseName);
   const database = exchange.services.databases.get(name);
+  if (isSignUp(exchange, database)) return routes.signUp(exchange, database);
   if (second === undefined)
     return onDatabase(exchange, database, routes.database, routes.databaseName.keys());
   if (second.startsWith('_')) {

@@ -1,0 +1,50 @@
+/**
+ * A person without an account creates a user. This request has a handler of its own, which can do nothing but create: it reads no
+ * revision, no `new_edits` and no attachment.
+ */
+
+import { userIdPrefix } from '../../access/user-documents.ts';
+import type { Database } from '../../database/database.ts';
+import { failure } from '../../errors.ts';
+import {
+  documentEdit,
+  parseIncoming,
+  refuseHalfCharacters,
+  writtenRevision,
+} from '../documents/document-input.ts';
+import { readBody, requireJsonType } from '../exchange/body.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { asObject, member, parseJson } from '../input/json-guard.ts';
+import { sendWritten } from './document-writing.ts';
+
+const signUpBytesMax = 65_536;
+
+export async function signUp(exchange: Exchange, users: Database): Promise<void> {
+  const { access, http } = exchange.services;
+  requireJsonType(exchange);
+  const sent = asObject(parseJson(await readBody(exchange, signUpBytesMax), http.limits.jsonDepthMax));
+  const id = exchange.segments[1] ?? member(sent, '_id');
+  if (typeof id !== 'string' || !id.startsWith(userIdPrefix))
+    throw failure('forbidden', 'Doc ID must be of the form org.couchdb.user:name');
+  const special = Object.keys(sent).find((name) => name.startsWith('_') && name !== '_id');
+  if (special !== undefined) throw failure('forbidden', `A sign-up cannot have ${JSON.stringify(special)}.`);
+  if (typeof member(sent, 'password') !== 'string')
+    throw failure('bad_request', 'A sign-up needs a `password`.');
+  await requireUnused(users, id);
+  const document = await access.signUp({ ...sent, _id: id }, exchange.request.socket.remoteAddress ?? '');
+  // The hash of the password may have waited for seconds.
+  await requireUnused(users, id);
+  const incoming = { id, parsed: parseIncoming(exchange, document) };
+  refuseHalfCharacters(incoming);
+  const [outcome] = await users.edit(
+    [documentEdit(exchange, incoming, undefined, [])],
+    exchange.writeOptions,
+  );
+  sendWritten(exchange, users, { id, revision: writtenRevision(outcome) });
+}
+
+/** The name of a deleted user stays taken, because a stranger would get the databases that still belong to it. */
+async function requireUnused(users: Database, id: string): Promise<void> {
+  await users.readable(id);
+  if (users.read(id).kind !== 'missing') throw failure('conflict');
+}

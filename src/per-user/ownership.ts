@@ -1,0 +1,45 @@
+/** Whose a database is: its name and its access rights, as CouchDB's `couch_peruser` makes them. */
+
+import { isUtf8 } from 'node:buffer';
+import type { SecurityObject } from '../database/model.ts';
+
+type Group = SecurityObject['members'];
+
+/** `userdb-` and `anna` give `userdb-616e6e61`. */
+export function databaseOf(prefix: string, user: string): string {
+  return prefix + Buffer.from(user).toString('hex');
+}
+
+/** Undefined for a name that {@link databaseOf} gives to no user. */
+export function userOf(prefix: string, database: string): string | undefined {
+  if (!database.startsWith(prefix)) return undefined;
+  const hex = database.slice(prefix.length);
+  const bytes = Buffer.from(hex, 'hex');
+  return hex !== '' && bytes.length * 2 === hex.length && isUtf8(bytes) ? bytes.toString() : undefined;
+}
+
+/** Whether the database is that of this user under some prefix. */
+export function isNamedAfter(database: string, user: string | undefined): boolean {
+  return user !== undefined && database.endsWith(databaseOf('', user));
+}
+
+/** Makes the user an admin and a member. Undefined: the user is both already. */
+export function withUser(security: SecurityObject, user: string): SecurityObject | undefined {
+  const { admins, members } = security;
+  if (admins.names.includes(user) && members.names.includes(user)) return undefined;
+  const added = (group: Group) => ({ ...group, names: [...new Set([user, ...group.names])] });
+  return { ...security, admins: added(admins), members: added(members) };
+}
+
+/** Takes the user's name out. Undefined: the object does not name the user. */
+export function withoutUser(security: SecurityObject, user: string): SecurityObject | undefined {
+  const { admins, members } = security;
+  if (!admins.names.includes(user) && !members.names.includes(user)) return undefined;
+  const removed = (group: Group) => {
+    const names = group.names.filter((name) => name !== user);
+    // A database without members is open to everybody.
+    const wasLast = group.names.length > 0 && names.length === 0 && group.roles.length === 0;
+    return { ...group, names, roles: wasLast ? ['_admin'] : group.roles };
+  };
+  return { ...security, admins: removed(admins), members: removed(members) };
+}

@@ -1,0 +1,123 @@
+/**
+ * The databases of users, as requests meet them on any node.
+ *
+ * The leader makes a database a moment after its user (user-upkeep.ts), or much later when thousands of users come at once. An app
+ * that syncs in between would take the 404 or 403 for final. So its request waits, and the node asks the leader to do this user
+ * first.
+ */
+
+import type { Cluster } from '../cluster/cluster.ts';
+import { leaderWaitMs } from '../config.ts';
+import { failure, TercetError } from '../errors.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
+import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { PeerRequestError } from '../peers/peer-link.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import { type PerUserSection, perUserSection } from '../per-user-settings.ts';
+import { pause } from '../runtime/pause.ts';
+import type { AdminSettings, Principal, SettingSections } from '../services/services.ts';
+import type { UserDatabaseServices } from '../services/user-databases.ts';
+import { isNamedAfter, userOf } from './ownership.ts';
+import { UserUpkeep, type UserUpkeepContext } from './user-upkeep.ts';
+
+const retryMs = 200;
+
+export interface UserDatabasesContext extends Omit<UserUpkeepContext, 'section'> {
+  readonly cluster: Cluster;
+  readonly byOption: ReadonlyMap<string, string>;
+  readonly written: Pick<AdminSettings, 'sections'>;
+  readonly inbox: Inbox;
+  readonly transport: Pick<PeerTransport, 'request'>;
+}
+
+export class UserDatabases implements UserDatabaseServices {
+  readonly byOption: ReadonlyMap<string, string>;
+  readonly upkeep: UserUpkeep;
+  readonly #context: UserDatabasesContext;
+  #known: { readonly written: SettingSections; readonly section: PerUserSection } | undefined;
+
+  constructor(context: UserDatabasesContext) {
+    this.#context = context;
+    this.byOption = context.byOption;
+    this.upkeep = new UserUpkeep({ ...context, section: () => this.section() });
+    context.inbox.answer(messages.userDatabase, async (_, bytes) => {
+      await this.upkeep.settle(Buffer.from(bytes).toString()).catch((cause: unknown) => {
+        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+      });
+      return new Uint8Array(0);
+    });
+  }
+
+  section(): PerUserSection {
+    const written = this.#context.written.sections();
+    if (this.#known?.written !== written)
+      this.#known = { written, section: perUserSection(this.byOption, written.get('couch_peruser')) };
+    return this.#known.section;
+  }
+
+  whenReady(
+    database: string,
+    { isAdmin, name }: Pick<Principal, 'isAdmin' | 'name'>,
+  ): Promise<void> | undefined {
+    const { cluster, databases } = this.#context;
+    if (databases.has(database)) {
+      const user = this.#waitingUser(database);
+      return user !== undefined && (isAdmin || user === name) ? this.#provide(database) : undefined;
+    }
+    // This node may not have heard yet of the user, or of the setting that gives users a database.
+    const mayCome = isAdmin ? this.#userOf(database) !== undefined : isNamedAfter(database, name);
+    return mayCome && cluster.hasDocuments() ? this.#provide(database) : undefined;
+  }
+
+  /** Tries for as long as a write waits for a leader, because the leader may fail between any two steps. */
+  async #provide(database: string): Promise<void> {
+    const { clock } = this.#context;
+    const deadline = clock.monotonic() + leaderWaitMs;
+    for (;;) {
+      try {
+        return await this.#provideOnce(database);
+      } catch (cause) {
+        const mayPass =
+          cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
+        if (!mayPass) throw cause;
+        if (clock.monotonic() >= deadline)
+          throw failure('service_unavailable', `The user's database is not ready: ${cause.message}`);
+      }
+      await pause(clock, retryMs);
+    }
+  }
+
+  async #provideOnce(database: string): Promise<void> {
+    const { cluster, transport } = this.#context;
+    await cluster.readBarrier();
+    const user = this.#waitingUser(database);
+    if (user === undefined) return;
+    const place = await cluster.leader(0);
+    if (place.kind !== 'there') return this.upkeep.settle(user);
+    await transport.request(place.name, messages.userDatabase.kind, Buffer.from(user), {
+      timeoutMs: leaderWaitMs,
+    });
+    await cluster.readBarrier();
+  }
+
+  /** The user who is to get this database and does not have it yet, as far as this node knows. */
+  #waitingUser(database: string): string | undefined {
+    const { databases } = this.#context;
+    const user = this.#userOf(database);
+    if (user === undefined) return undefined;
+    const hasIt = databases.has(database) && databases.get(database).security().members.names.includes(user);
+    return !hasIt && this.upkeep.isDue(user) ? user : undefined;
+  }
+
+  #userOf(database: string): string | undefined {
+    try {
+      const section = this.section();
+      return section.enable === 'true' ? userOf(section.database_prefix, database) : undefined;
+    } catch (cause) {
+      // The disk may have lost the settings with `_users`. Requests to other databases go on until the leader restores them.
+      if (cause instanceof TercetError) return undefined;
+      throw cause;
+    }
+  }
+}

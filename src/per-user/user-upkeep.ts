@@ -1,0 +1,214 @@
+/**
+ * Keeps the databases of users in step with `_users`. This runs on the leader of the cluster.
+ *
+ *     a change of `_users` ─► the user exists ─► create the database ─► name the user in `_security` ─┬─► checkpoint
+ *                          └► is deleted ──────► delete the database, or take the name out ───────────┘
+ *
+ * 1. A database is created for server admins alone, so it is closed to others at every step.
+ * 2. Each step follows from the present state, so it may be repeated. The checkpoint is a local document of `_users`: the next
+ *    leader finds it in the log behind the steps that it covers, and does the rest.
+ * 3. Only a commit of `_users`, a change in the group or a failure starts work. No timer runs otherwise.
+ */
+
+import { userIdPrefix } from '../access/user-documents.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { limits } from '../config.ts';
+import type { Database } from '../database/database.ts';
+import type { Databases } from '../database/databases.ts';
+import type { ReplicationChoice } from '../database/model.ts';
+import { failure, TercetError } from '../errors.ts';
+import { IdLocks } from '../log/writes/id-locks.ts';
+import type { PerUserSection } from '../per-user-settings.ts';
+import type { Log } from '../runtime/log.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
+import { databaseOf, withoutUser, withUser } from './ownership.ts';
+
+const checkpointId = '_local/tercet-per-user';
+const usersPerCheckpoint = 500;
+/** Users that share round trips of the log. Writes of clients wait behind their entries, so they are few. */
+const usersAtOnce = 32;
+const retryMs = { first: 500, max: 60_000 };
+
+export interface UserUpkeepContext {
+  readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
+  readonly databases: Databases;
+  readonly section: () => PerUserSection;
+  /** The usual settings of a strategy for the present members. */
+  readonly replicationOf: (strategy: string) => ReplicationChoice;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export class UserUpkeep {
+  readonly #context: UserUpkeepContext;
+  readonly #locks = new IdLocks();
+  #listeners: readonly (() => void)[] = [];
+  #running: Promise<void> | undefined;
+  #cancelRetry: (() => void) | undefined;
+  #failures = 0;
+  #isAsked = false;
+  #isClosed = false;
+
+  constructor(context: UserUpkeepContext) {
+    this.#context = context;
+  }
+
+  start(): void {
+    const { cluster, databases } = this.#context;
+    this.#listeners = [
+      cluster.onLeaderChange(() => this.#look()),
+      databases.onCommit((name) => name === '_users' && this.#look()),
+    ];
+    this.#look();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const stop of this.#listeners) stop();
+    await this.#running;
+    this.#cancelRetry?.();
+  }
+
+  /** Whether the user exists, and has changed since the checkpoint. Every node can tell this. */
+  isDue(user: string): boolean {
+    const users = this.#users();
+    const found = users?.read(userIdPrefix + user, { localSequence: true });
+    if (users === undefined || found?.kind !== 'found') return false;
+    return (found.document.localSequence ?? 0) > (users.readThrough(this.#checkpoint(users)) ?? 0);
+  }
+
+  /** Does the steps for one user, without waiting for other users. @throws TercetError */
+  async settle(user: string): Promise<void> {
+    const unlock = await this.#locks.acquire([user]);
+    await this.#settle(user).finally(unlock);
+  }
+
+  /**
+   * Prepares the creation of a user. The feed shows only the last change of a document, so it would hide the deletion of an earlier
+   * user with this name, whose database the new one must not get.
+   * @throws TercetError `bad_request` for a name that no database can have, unless the user exists elsewhere already
+   */
+  async beforeCreation(user: string, { isReplicated = false } = {}): Promise<void> {
+    if (this.#users() === undefined) return;
+    const bytesMax = this.#nameBytesMax();
+    if (!isReplicated && Buffer.byteLength(user) > bytesMax)
+      throw failure(
+        'bad_request',
+        `A user's name has at most ${bytesMax} bytes, because it names the user's database.`,
+      );
+    await this.settle(user);
+  }
+
+  async #settle(user: string): Promise<void> {
+    const { cluster, databases, log, section } = this.#context;
+    cluster.log.requireLeading();
+    const { database_prefix: prefix, delete_dbs: deletes, strategy } = section();
+    const name = databaseOf(prefix, user);
+    const state = this.#users()?.read(userIdPrefix + user).kind ?? 'missing';
+    if (state === 'missing' || (state === 'deleted' && !databases.has(name))) return;
+    if (Buffer.byteLength(user) > this.#nameBytesMax())
+      return log.warn({ user }, 'a user gets no database, because the name is too long');
+    if (state === 'deleted' && deletes === 'true') return cluster.deleteDatabase(name);
+    if (!databases.has(name)) await this.#create(name, strategy);
+    const database = databases.get(name);
+    const security = (state === 'found' ? withUser : withoutUser)(database.security(), user);
+    if (security !== undefined) await database.setSecurity(security);
+  }
+
+  async #create(name: string, strategy: string): Promise<void> {
+    const { cluster, replicationOf } = this.#context;
+    await cluster.createDatabase(name, replicationOf(strategy)).catch((cause: unknown) => {
+      // An admin has created the database at the same moment.
+      if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
+    });
+  }
+
+  #look(): void {
+    this.#isAsked = true;
+    if (this.#running !== undefined || this.#cancelRetry !== undefined || !this.#mayWork()) return;
+    this.#isAsked = false;
+    this.#running = this.#readChanges()
+      .catch((cause: unknown) => this.#retryLater(cause))
+      .finally(() => {
+        this.#running = undefined;
+        if (this.#isAsked) this.#look();
+      });
+  }
+
+  #retryLater(cause: unknown): void {
+    if (!this.#mayWork()) return;
+    const { clock, log } = this.#context;
+    log.warn({ err: cause }, 'the database of a user cannot be created or changed yet');
+    this.#cancelRetry = clock.after(Math.min(retryMs.first * 2 ** this.#failures++, retryMs.max), () => {
+      this.#cancelRetry = undefined;
+      this.#look();
+    });
+  }
+
+  /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may make the room that is missing. */
+  async #readChanges(): Promise<void> {
+    const users = this.#users();
+    if (users === undefined) return;
+    const rules = this.#rules();
+    const mayGoOn = () => this.#mayWork() && this.#users() === users && this.#rules() === rules;
+    let failed: unknown;
+    let page = await changedUsers(users, this.#checkpoint(users));
+    while (page !== undefined) {
+      const { names, sequence } = page;
+      let isCutShort = false;
+      await eachSideBySide(names, usersAtOnce, async (user) => {
+        isCutShort ||= !mayGoOn();
+        if (isCutShort) return;
+        await this.settle(user).catch((cause: unknown) => {
+          failed ??= cause;
+        });
+      });
+      if (isCutShort || !mayGoOn()) return;
+      const body = Buffer.from(JSON.stringify({ rules, sequence }));
+      if (failed === undefined) await users.replaceLocal({ id: checkpointId, named: undefined, body });
+      page = await changedUsers(users, sequence);
+    }
+    if (failed !== undefined) throw failed;
+    this.#failures = 0;
+  }
+
+  /** The sequence of `_users` up to which all steps are done under the present settings. */
+  #checkpoint(users: Database): string {
+    const stored = users.readLocal(checkpointId);
+    const { rules, sequence } = stored === undefined ? {} : JSON.parse(Buffer.from(stored.body).toString());
+    return rules === this.#rules() && typeof sequence === 'string' ? sequence : '0';
+  }
+
+  /** The settings whose change concerns the users that are done already. */
+  #rules(): string {
+    const section = this.#context.section();
+    return `${section.database_prefix} ${section.delete_dbs}`;
+  }
+
+  #nameBytesMax(): number {
+    return Math.floor((limits.databaseNameLengthMax - this.#context.section().database_prefix.length) / 2);
+  }
+
+  #mayWork(): boolean {
+    return !this.#isClosed && this.#context.cluster.log.isLeading;
+  }
+
+  /** Undefined while users get no databases. */
+  #users(): Database | undefined {
+    const { databases, section } = this.#context;
+    return section().enable === 'true' && databases.has('_users') ? databases.get('_users') : undefined;
+  }
+}
+
+/** The next users in the feed, and the sequence behind them. Undefined at the end of the feed. */
+async function changedUsers(users: Database, since: string) {
+  const ids: string[] = [];
+  let sequence = since;
+  for await (const batch of users.changes({ since, style: 'main_only', limit: usersPerCheckpoint })) {
+    ids.push(...batch.rows.map(({ id }) => id));
+    sequence = batch.lastSequence;
+  }
+  const names = ids.filter((id) => id.startsWith(userIdPrefix)).map((id) => id.slice(userIdPrefix.length));
+  return ids.length === 0 ? undefined : { names: names.filter((name) => name !== ''), sequence };
+}

@@ -1,0 +1,18 @@
+/** The private database of each user; src/per-user keeps them. */
+
+import type { PerUserSection } from '../per-user-settings.ts';
+
+export interface UserDatabaseServices {
+  /** The values of `couch_peruser` that options of this node fix. */
+  readonly byOption: ReadonlyMap<string, string>;
+  section(): PerUserSection;
+  /**
+   * Lets a request of a new user, or of an admin, wait until this node has that user's database with its access rights.
+   * Undefined: there is nothing to wait for.
+   * @throws TercetError `service_unavailable`, or the reason why the database cannot be created
+   */
+  whenReady(
+    database: string,
+    asker: { readonly name: string | undefined; readonly isAdmin: boolean },
+  ): Promise<void> | undefined;
+}

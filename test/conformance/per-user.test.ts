@@ -1,0 +1,150 @@
+/** A private database for each user, in a cluster of three nodes. The tests build on each other. */
+
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openNode, type TercetNode } from '../../src/node.ts';
+import { strategyNames } from '../../src/strategies.ts';
+import { freePorts } from '../ports.ts';
+import { eventually, openWorld, type Reply } from './replication-world.ts';
+
+const world = openWorld();
+let nodes: TercetNode[];
+
+async function ask(
+  user: string | undefined,
+  at: number,
+  method: string,
+  path: string,
+  body?: unknown,
+): Promise<Reply> {
+  const login = user && { authorization: `Basic ${Buffer.from(`${user}:word`).toString('base64')}` };
+  const answer = await fetch(`${nodes[at]!.url}${path}`, {
+    method,
+    headers: { 'content-type': 'application/json', ...login },
+    body: body === undefined ? null : JSON.stringify(body),
+  });
+  return { status: answer.status, body: await answer.json() };
+}
+
+const statusOf = async (...request: Parameters<typeof ask>) => (await ask(...request)).status;
+const set = (place: string, value: string) => ask('root', 0, 'PUT', `/_node/_local/_config/${place}`, value);
+const databaseOf = (user: string) => `/home-${Buffer.from(user).toString('hex')}`;
+const documentOf = (user: string) => `/_users/org.couchdb.user:${encodeURIComponent(user)}`;
+const person = (name: string) => ({ _id: `org.couchdb.user:${name}`, name, type: 'user', roles: [] });
+/** A hash that costs no time to make. */
+const hash = { password_sha: createHash('sha1').update('wordsalt').digest('hex'), salt: 'salt' };
+const add = (...names: string[]) =>
+  ask('root', 0, 'POST', '/_users/_bulk_docs', { docs: names.map((name) => ({ ...person(name), ...hash })) });
+
+beforeAll(async () => {
+  const ports = await freePorts(3);
+  const peers = Object.fromEntries(ports.map((port, at) => [`n${at}`, `http://127.0.0.1:${port}`]));
+  const shared = {
+    peers,
+    admins: { root: 'word' },
+    secret: 'the secret of the cluster',
+    perUserPrefix: 'home-',
+  };
+  nodes = await Promise.all(
+    ports.map(async (port, at) =>
+      openNode({
+        ...shared,
+        name: `n${at}`,
+        listen: `${port}`,
+        logLevel: 'silent',
+        dataDirectory: await world.directory(),
+      }),
+    ),
+  );
+  for (const at of nodes.keys())
+    await eventually(async () => (await statusOf('root', at, 'GET', '/_users')) === 200, '_users exists');
+});
+
+afterAll(async () => {
+  await Promise.all(nodes.map((node) => node.close()));
+  await world.close();
+});
+
+test('the last of many earlier users has a database at every node as soon as the setting is on', async () => {
+  await add(...Array.from({ length: 100 }, (_, n) => `user${n}`), 'anna');
+  const everywhere = () => Promise.all(nodes.map((_, at) => statusOf('anna', at, 'GET', databaseOf('anna'))));
+  expect(await everywhere()).toEqual([404, 404, 404]);
+  expect((await set('couch_peruser/enable', 'true')).body).toBe('false');
+  expect(await everywhere()).toEqual([200, 200, 200]);
+  await eventually(
+    async () => nodes[1]!.databases.has(databaseOf('user99').slice(1)),
+    'users get theirs unasked',
+  );
+});
+
+test.each(strategyNames)('a new user gets a %s database, which nobody else may use', async (strategy) => {
+  const user = `민수 ${strategy} 😀`;
+  const path = databaseOf(user);
+  await set('couch_peruser/strategy', strategy);
+  await add(user);
+  const rights = { names: [user], roles: ['_admin'] };
+  expect((await ask('root', 1, 'GET', `${path}/_security`)).body).toEqual({
+    admins: rights,
+    members: rights,
+  });
+  expect(await statusOf(user, 1, 'PUT', `${path}/_design/app`, {})).toBe(201);
+  expect((await ask(user, 1, 'GET', path)).body.replication.strategy).toBe(strategy);
+  expect([await statusOf('anna', 2, 'GET', path), await statusOf(undefined, 2, 'GET', path)]).toEqual([
+    403, 401,
+  ]);
+});
+
+test('with `delete_dbs`, a user who is deleted and created again begins with an empty database', async () => {
+  await set('couch_peruser/delete_dbs', 'true');
+  expect(await statusOf('anna', 1, 'PUT', `${databaseOf('anna')}/diary`, {})).toBe(201);
+  const { _rev } = (await ask('root', 0, 'GET', documentOf('anna'))).body;
+  await ask('root', 0, 'DELETE', `${documentOf('anna')}?rev=${_rev}`);
+  await add('anna');
+  expect((await ask('anna', 1, 'GET', databaseOf('anna'))).body.doc_count).toBe(0);
+});
+
+test('a name, a setting or an option that cannot work is refused with the reason', async () => {
+  expect((await add('김'.repeat(39))).body[0].reason).toContain('at most 116 bytes');
+  expect((await set('couch_peruser/strategy', 'fast')).body.reason).toContain('multi-leader');
+  expect((await set('couch_peruser/database_prefix', 'x-')).body.reason).toContain('--per-user-prefix');
+  await expect(
+    openNode({ dataDirectory: await world.directory(), listen: '0', perUserPrefix: 'Home' }),
+  ).rejects.toThrow('--per-user-prefix');
+});
+
+describe('a person without an account', () => {
+  const signUp = (name: string, more: object = {}, query = '') =>
+    statusOf(undefined, 2, 'PUT', documentOf(name) + query, { ...person(name), password: 'word', ...more });
+
+  test('signs up once both the setting and `_security` allow it', async () => {
+    await set('couchdb/users_db_security_editable', 'true');
+    expect(await signUp('ben')).toBe(401);
+    await set('couchdb/users_db_security_editable', 'false');
+    await ask('root', 0, 'PUT', '/_users/_security', {});
+    expect(await signUp('ben')).toBe(401);
+    await set('couchdb/users_db_security_editable', 'true');
+    expect(await signUp('ben')).toBe(201);
+    expect(await statusOf('ben', 1, 'GET', databaseOf('ben'))).toBe(200);
+  });
+
+  test('gets no role, and no name that somebody has or had', async () => {
+    const { _rev } = (await ask('root', 0, 'GET', documentOf('user1'))).body;
+    expect(await signUp('user1', {}, `?rev=${_rev}`)).toBe(409);
+    await ask('root', 0, 'DELETE', `${documentOf('user1')}?rev=${_rev}`);
+    expect([await signUp('user1'), await signUp('root')]).toEqual([409, 409]);
+    expect(await signUp('anna', { _rev: '9-a' }, '?new_edits=false')).toBe(403);
+    expect(await signUp('eve', { roles: ['staff'] })).toBe(403);
+    expect(await signUp('eve', { password: null })).toBe(400);
+    expect(await statusOf(undefined, 2, 'POST', '/_users', { _id: '_design/x', password: 'word' })).toBe(403);
+  });
+
+  test('reads nothing of `_users`', async () => {
+    for (const path of [
+      documentOf('ben'),
+      '/_users/_all_docs',
+      '/_users/_changes',
+      '/_users/_local/tercet-settings',
+    ])
+      expect(await statusOf(undefined, 2, 'GET', path)).toBe(401);
+  });
+});
