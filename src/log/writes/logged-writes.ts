@@ -210,7 +210,7 @@ export class LoggedWrites implements Writes {
   }
 
   async writeLocal(write: LocalWrite, options: WriteOptions): Promise<string> {
-    return this.#locked([`_local/${write.id}`], async () => {
+    const log = async (): Promise<Worked<string>> => {
       const { database } = this.#context;
       const revision = database.preview((turn) => applyLocal(turn, database.inTurn, write));
       const logged = this.#command({ kind: 'local', id: write.id, revision, body: write.body });
@@ -218,7 +218,8 @@ export class LoggedWrites implements Writes {
         result: revision,
         logged: await this.#context.log.tryLog([logged], this.#context.ack(), options),
       };
-    });
+    };
+    return this.#locked([`_local/${write.id}`], log, this.#answeredWhen);
   }
 
   /**
@@ -352,8 +353,7 @@ export class LoggedWrites implements Writes {
     options: WriteOptions,
     logPart: (part: readonly Placed<Write>[]) => Promise<Worked<undefined>>,
   ): Promise<void> {
-    const { ack, log, tellsApplied } = this.#context;
-    const until = tellsApplied === true ? 'applied' : 'acknowledged';
+    const { ack, log } = this.#context;
     const parts: Promise<void>[] = [];
     const unacknowledged = new Set<string>();
     let hasFailed = false;
@@ -373,7 +373,7 @@ export class LoggedWrites implements Writes {
         leave();
         break;
       }
-      const writing = this.#locked(ids, () => logPart(part), until).finally(leave);
+      const writing = this.#locked(ids, () => logPart(part), this.#answeredWhen).finally(leave);
       writing.catch(() => {
         hasFailed = true;
       });
@@ -435,6 +435,10 @@ export class LoggedWrites implements Writes {
 
   #command<Part extends { readonly kind: Command['kind'] }>(part: Part): Command {
     return { ...part, database: this.#context.reference, ...this.#identity } as unknown as Command;
+  }
+
+  get #answeredWhen(): 'acknowledged' | 'applied' {
+    return this.#context.tellsApplied === true ? 'applied' : 'acknowledged';
   }
 
   get #identity(): { readonly identity: string } | undefined {
