@@ -21,8 +21,11 @@ describe('A request of which something is logged', () => {
       log.leads = false;
       return answer(entry, rule);
     };
-    // The second write of a document is checked once the first one is applied.
-    await expect(ledger.edit([edit('x', { n: 1 }), edit('x', { n: 2 })])).rejects.toMatchObject(unknown);
+    // A full entry lies between the two writes of `x`, so the second one is checked once the first one is applied.
+    const others = Array.from({ length: 256 }, (_, n) => edit(`doc-${n}`, {}));
+    await expect(ledger.edit([edit('x', { n: 1 }), ...others, edit('x', { n: 2 })])).rejects.toMatchObject(
+      unknown,
+    );
   });
 
   it('is unknown, too, where nobody confirms what is refused of it', async () => {
