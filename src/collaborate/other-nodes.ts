@@ -17,13 +17,21 @@ import {
   encodeAwarenessUpdate,
   removeAwarenessStates,
 } from 'y-protocols/awareness';
-import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector } from 'yjs';
+import {
+  applyUpdate,
+  type Doc,
+  decodeSnapshot,
+  encodeSnapshot,
+  encodeStateAsUpdate,
+  encodeStateVector,
+} from 'yjs';
 import { formatOnBehalfOf } from '../access/on-behalf-of.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
 import type { LiveLimits } from './limits.ts';
 import type { PresenceChange } from './messages.ts';
+import type { Taken } from './stored-text.ts';
 
 /** What a frame says. */
 const joinWord = 0;
@@ -64,11 +72,11 @@ export interface OtherNodesContext {
   /** The editors that are connected to this node. */
   readonly editors: () => Iterable<{ readonly clients: ReadonlySet<number>; readonly principal: Principal }>;
   /** The stored revisions that the page has taken in. */
-  readonly taken: () => string;
+  readonly taken: () => Taken;
   /** Takes the edits of another node. @param known the state vector of that node */
   readonly reunite: (update: Uint8Array, known: Uint8Array, node: OtherNode) => void;
   /** Another node with the page open has these revisions in it, and so has this node now. */
-  readonly onTaken: (revisions: string) => void;
+  readonly onTaken: (taken: Taken) => void;
   readonly onDefect: (error: unknown) => void;
   /** Called when another node has opened the page, has closed it, or is gone. */
   readonly onChange: () => void;
@@ -157,12 +165,14 @@ export class OtherNodes {
     const node = this.#node(from);
     switch (word) {
       case joinWord: {
+        const { revisions, state } = taken();
         const answer = createEncoder();
         writeVarUint(answer, 1);
         writeVarString(answer, author());
-        writeVarString(answer, taken());
+        writeVarString(answer, revisions);
         writeVarUint8Array(answer, encodeStateAsUpdate(doc, bytes));
         writeVarUint8Array(answer, encodeStateVector(doc));
+        if (state !== undefined) writeVarUint8Array(answer, encodeSnapshot(state));
         this.#became(node, 'open');
         this.#introduce(node);
         return toUint8Array(answer);
@@ -197,11 +207,14 @@ export class OtherNodes {
     const decoder = createDecoder(answer);
     readVarUint(decoder);
     node.author = readVarString(decoder);
-    const taken = readVarString(decoder);
+    const revisions = readVarString(decoder);
     const update = readVarUint8Array(decoder);
     const known = readVarUint8Array(decoder);
     reunite(update, known, node);
-    onTaken(taken);
+    onTaken({
+      revisions,
+      state: hasContent(decoder) ? decodeSnapshot(readVarUint8Array(decoder)) : undefined,
+    });
     const lacking = encodeStateAsUpdate(doc, known);
     this.#became(node, 'open');
     this.#sendEdit(node, lacking);

@@ -107,7 +107,7 @@ export class Page {
       editors: () => this.#editors,
       reunite: (update, known, node) => this.#unite(update, known, node),
       taken: () => this.#stored.taken,
-      onTaken: (revisions) => this.#stored.adopt(revisions),
+      onTaken: (taken) => this.#stored.adopt(taken),
       onChange: () => this.#saving.lookAgain(),
     });
     this.#saving = new Saving({
@@ -276,7 +276,7 @@ export class Page {
       if (!this.#stored.isTaken) this.#takeIn();
       if (this.#edits === this.#storedEdits && !this.#lacksVersion) return;
       this.#addVersion();
-      const edits = this.#edits;
+      const [edits, state] = [this.#edits, snapshot(this.doc)];
       const edit = this.#stored.edit(this.doc);
       assert(edit !== undefined, 'the stored state was just taken in');
       const outcome = await this.#write(edit);
@@ -284,7 +284,7 @@ export class Page {
         if (outcome.error.code === 'conflict') continue;
         throw outcome.error;
       }
-      if (outcome !== 'elsewhere') this.#stored.wrote(outcome.revision);
+      if (outcome !== 'elsewhere') this.#stored.wrote(outcome.revision, state);
       this.#storedEdits = edits;
       return;
     }

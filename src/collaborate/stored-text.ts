@@ -5,14 +5,18 @@
  * document, and a node may read an old replica.
  */
 
-import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
+import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, type Snapshot, snapshot } from 'yjs';
 import type { Database } from '../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, DocumentRevision } from '../database/model.ts';
+import { baseOf } from '../database/siblings.ts';
 import { canonicalJson } from '../document/canonical-json.ts';
 import type { AttachmentStub } from '../document/document.ts';
+import { followed, shortenLineEnds } from '../document/followed-text.ts';
 import { readJsonText } from '../document/json-text.ts';
 import type { JsonObject } from '../document/json-values.ts';
 import {
+  addEdits,
+  copyOf,
   emptyText,
   hasAllOf,
   openState,
@@ -22,7 +26,10 @@ import {
   type TextRevision,
   textMember,
 } from '../document/live-text.ts';
-import { type Digest, type Revision, revisionOf } from '../document/revision.ts';
+import { mergeSides } from '../document/merged-text.ts';
+import { commonAncestor } from '../document/resolve.ts';
+import { type Digest, generationOf, type Revision, revisionOf } from '../document/revision.ts';
+import { nodeOf } from '../document/revision-graph.ts';
 import { noteClashes } from '../document/text-clashes.ts';
 import { failure } from '../errors.ts';
 
@@ -44,22 +51,28 @@ interface Side {
   readonly attachments: readonly AttachmentStub[];
 }
 
+/** The stored part of a page. */
+export interface Taken {
+  /** The leaves, the winner first, with commas between them. */
+  readonly revisions: string;
+  /** The edits of the page that stand for these leaves. Nodes of earlier releases do not tell them. */
+  readonly state?: Snapshot | undefined;
+}
+
 export class StoredText {
   readonly #context: StoredTextContext;
-  /** The leaves that the page has taken in, the winner first. */
-  #taken: string | undefined;
+  #taken: Taken | undefined;
 
   constructor(context: StoredTextContext) {
     this.#context = context;
   }
 
-  /** The leaves that are in the page, in the form in which nodes tell each other of them. */
-  get taken(): string {
-    return this.#taken ?? '';
+  get taken(): Taken {
+    return this.#taken ?? { revisions: '' };
   }
 
   /** Another node has put these leaves into the text, and the page has that text now. */
-  adopt(taken: string): void {
+  adopt(taken: Taken): void {
     this.#taken ??= taken;
   }
 
@@ -67,9 +80,9 @@ export class StoredText {
   get isTaken(): boolean {
     const { database, id } = this.#context;
     const found = database.read(id, { conflicts: true });
-    if (found.kind !== 'found') return this.#taken === '';
+    if (found.kind !== 'found') return this.#taken?.revisions === '';
     const { conflicts = [], revision } = found.document;
-    return this.#taken === [revision, ...conflicts].join();
+    return this.#taken?.revisions === [revision, ...conflicts].join();
   }
 
   /** Whether the document has every edit of the page. */
@@ -83,14 +96,15 @@ export class StoredText {
   takeIn(doc: Doc): 'same' | 'more' {
     const { digest } = this.#context;
     const sides = this.#sides();
-    this.#taken = sides.map(({ revision }) => revision).join();
-    const stored = emptyText();
-    const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
-    for (const side of sides.length > 0 ? sides : this.#tombstones()) {
-      const [before, text] = [snapshot(stored), openText(side, sources)];
-      applyUpdate(stored, encodeStateAsUpdate(text));
-      noteClashes(stored, [before, snapshot(text)], digest);
-    }
+    const leaves = sides.length > 0 ? sides : this.#tombstones();
+    const text = areMergeable(sides) ? this.#merged(sides) : this.#united(leaves);
+    const states = () => leaves.flatMap(({ body }) => openState(body) ?? []);
+    const { state } = this.taken;
+    const follows = state !== undefined && this.#isContinuedBy(leaves);
+    const stored = follows ? followed(copyOf(doc, state), { text, states }, digest) : text;
+    // A text that comes from the editors of this page has the line ends that they want.
+    if (!hasAllOf(doc, stored)) shortenLineEnds(stored);
+    this.#taken = { revisions: sides.map(({ revision }) => revision).join(), state: snapshot(stored) };
     applyUpdate(doc, encodeStateAsUpdate(stored, encodeStateVector(doc)), storedOrigin);
     const isSame = sides.length < 2 && hasAllOf(stored, doc);
     stored.destroy();
@@ -101,24 +115,71 @@ export class StoredText {
   edit(doc: Doc): DocumentEdit | undefined {
     const { documentBytesMax, id } = this.#context;
     const sides = this.#sides();
-    if (this.#taken !== sides.map(({ revision }) => revision).join()) return undefined;
+    if (this.#taken?.revisions !== sides.map(({ revision }) => revision).join()) return undefined;
     const [winner] = sides;
     const body = Buffer.from(canonicalJson({ ...winner?.body, ...storedText(doc) }, depthMax));
     if (body.length > documentBytesMax)
       throw failure('document_too_large', `The text of ${JSON.stringify(id)} is too long to be stored.`);
-    const isMergeable = sides.every((side) => isEqualBesideText(side, winner));
     return {
       id,
       base: winner?.revision,
       deleted: false,
       body,
       attachments: (winner?.attachments ?? []).map(kept),
-      ...(sides.length > 1 && isMergeable && { sides: sides.map(({ revision }) => revision) }),
+      ...(areMergeable(sides) && { sides: sides.map(({ revision }) => revision) }),
     };
   }
 
-  wrote(revision: Revision): void {
-    this.#taken = revision;
+  wrote(revision: Revision, state: Snapshot): void {
+    this.#taken = { revisions: revision, state };
+  }
+
+  /** The text of a conflict that the next revision settles. The rule `text` comes to the same one. */
+  #merged(sides: readonly Side[]): Doc {
+    const { database, digest, id } = this.#context;
+    const live = sides.map(({ revision }) => revision);
+    const base = database.preview((turn) => baseOf(turn, turn.head(id)!, live));
+    const before = base.kind === 'known' ? (readJsonText(base.body) as JsonObject) : {};
+    return mergeSides(
+      sides.map(({ body }) => body),
+      before,
+      digest,
+    );
+  }
+
+  /** The text of leaves that may each get more revisions. Every revision is an edit of its own, so it enters the page once. */
+  #united(leaves: readonly Side[]): Doc {
+    const { digest } = this.#context;
+    const all = emptyText();
+    const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
+    for (const leaf of leaves) {
+      const [before, text] = [snapshot(all), openText(leaf, sources)];
+      addEdits(all, text);
+      noteClashes(all, [before, snapshot(text)], digest);
+    }
+    return all;
+  }
+
+  /**
+   * Whether these leaves were made of the revisions that the page has taken in. The leaves of an old replica were not. Nor is a
+   * merge by last-write-wins, which drops words that nobody has deleted.
+   */
+  #isContinuedBy(leaves: readonly Side[]): boolean {
+    const { database, id } = this.#context;
+    if (this.taken.revisions === '') return true;
+    const taken = this.taken.revisions.split(',') as Revision[];
+    return database.preview((turn) => {
+      const graph = turn.head(id)?.graph;
+      if (graph === undefined || taken.some((revision) => nodeOf(graph, revision) === undefined))
+        return false;
+      const isMerged = graph.nodes.some(
+        ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(taken[0]!),
+      );
+      if (isMerged && (turn.leaderless?.resolver ?? database.resolver()) === 'last-write-wins') return false;
+      return taken.some((former) =>
+        leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
+      );
+    });
   }
 
   /** The leaves that are not deleted, the winner first. */
@@ -161,8 +222,9 @@ function kept({ digest, name }: AttachmentStub): AttachmentEdit {
   return { kind: 'keep', name, digest };
 }
 
-function isEqualBesideText(a: Side, b: Side | undefined): boolean {
-  return b !== undefined && besideText(a) === besideText(b);
+/** Whether there are several sides, which differ in their texts alone. */
+function areMergeable(sides: readonly Side[]): boolean {
+  return sides.length > 1 && new Set(sides.map(besideText)).size === 1;
 }
 
 function besideText({ attachments, body }: Side): string {

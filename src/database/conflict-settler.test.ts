@@ -162,6 +162,39 @@ describe('nodes that settle texts', () => {
   }, 60_000);
 });
 
+describe('two people who make the same change of a text apart', () => {
+  type Way = 'node' | 'device';
+  const ways = (['node', 'device'] as const).flatMap((ann) =>
+    (['node', 'device'] as const).map((ben) => [ann, ben] as const),
+  );
+
+  async function write(node: Database, way: Way, text: unknown, mark: string): Promise<void> {
+    const [{ path, revision }] = leavesOf(node) as [ReplicatedRevision];
+    const body = { ...(bodyValue(node, 'plan') as object), text };
+    if (way === 'node') await node.edit([edit('plan', body, revision)]);
+    else await node.insert([arrival('plan', path.start + 1, [mark.repeat(32), ...path.ids], body)]);
+  }
+
+  describe.each(ways)('on a %s and on a %s', (annsWay, bensWay) => {
+    it.each([
+      ['milk', ['milk, eggs'], 'milk, eggs', 'milk, eggs'],
+      ['milk', ['milk, eggs', 'milk'], 'milk, eggs', 'milk, eggs'],
+      ['milk', ['milk, eggs', 'tea, milk, eggs'], 'milk, eggs', 'tea, milk, eggs'],
+      ['[ ] milk', ['[x] milk'], '[x] milk', '[x] milk'],
+      ['[ ] milk', ['[x] milk', '[ ] milk'], '[x] milk', '[x] milk'],
+      [{ en: 'a' }, [{ en: 'b', ko: 'c' }], { en: 'b' }, { en: 'b', ko: 'c' }],
+    ])('have it once: %j became %j and %j', async (before, anns, bens, merged) => {
+      const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
+      for (const node of nodes) await node.edit([edit('plan', { text: before })]);
+      for (const text of anns) await write(nodes[0]!, annsWay, text, 'a');
+      await write(nodes[1]!, bensWay, bens, 'b');
+      await roundsUntilQuiet(nodes, ring);
+      for (const node of nodes) expect(shownBy(node)).toMatchObject({ body: { text: merged } });
+      expect(nodes.map((node) => node.openConflicts())).toEqual([0, 0, 0]);
+    });
+  });
+});
+
 describe('a rule that is chosen later', () => {
   it('settles what is there, and another rule what the first one could not', async () => {
     const database = await openNode('n1', 'keep');

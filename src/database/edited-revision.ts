@@ -74,7 +74,11 @@ export function editedRevision(
   const { stubs } = attachments;
   const parents = base === undefined ? [] : [base, ...others];
   const { deleted, idempotencyKey } = edit;
-  const body = deleted ? edit.body : withState(edit.body, before?.body, { digest, always: mergesText });
+  // An edit with a key makes the same revision on every node.
+  const writer = mergesText ? `${base} ${idempotencyKey ?? turn.node}` : undefined;
+  const body = deleted
+    ? edit.body
+    : withState(edit.body, before?.body, { digest, always: mergesText, writer });
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'made', revision, parents, stubs, body };

@@ -176,6 +176,11 @@ export class Turn {
     return true;
   }
 
+  /** The name of this node, in a database that several nodes write. */
+  get node(): string | undefined {
+    return this.#context.stamping?.node;
+  }
+
   /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
   newStamp(
     author: { readonly user?: string | undefined; readonly isBringer?: boolean } = {},

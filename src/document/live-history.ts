@@ -82,6 +82,11 @@ export function addVersion(
   doc.getArray<Entry>(historyName).push([entry]);
 }
 
+/** Only live editing adds versions. */
+export function wasEditedLive(doc: Doc): boolean {
+  return doc.getArray(historyName).length > 0;
+}
+
 /** Oldest first. */
 export function versionsOf(doc: Doc): readonly Version[] {
   const versions: Version[] = entriesOf(doc).map(({ by, timeMs }) => ({ by, timeMs }));

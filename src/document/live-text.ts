@@ -16,22 +16,25 @@
  */
 
 import { fromBase64, toBase64 } from 'lib0/buffer';
-import { simpleDiffString } from 'lib0/diff';
-import { diffAuto } from 'lib0/diff/patience';
 import {
   applyUpdate,
+  createDocFromSnapshot,
   Doc,
   encodeStateAsUpdate,
+  encodeStateVector,
   equalDeleteSets,
   mergeDeleteSets,
   parseUpdateMeta,
   type Snapshot,
   snapshot,
 } from 'yjs';
+import { assert } from '../errors.ts';
 import { canonicalJson } from './canonical-json.ts';
 import { readJsonText } from './json-text.ts';
 import type { JsonObject } from './json-values.ts';
 import type { Digest, Revision } from './revision.ts';
+import { differences } from './text-differences.ts';
+import { aroundPictures } from './text-pieces.ts';
 
 /** The member of the body with the plain text, and the name of the shared text in Yjs. */
 export const textMember = 'text';
@@ -41,8 +44,6 @@ export const textMember = 'text';
  */
 export const stateMember = 'yjs';
 
-/** Comparing longer texts word by word could hold up a node. */
-const comparedLengthMax = 50_000;
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
 const hexDigitsOfClient = 8;
@@ -65,10 +66,10 @@ export interface TextSources {
   readonly digest: Digest;
 }
 
-/** The plain text of a body. A member that is no text counts as empty. */
-function plainTextOf(body: JsonObject): string {
+/** The plain text of a body. A member that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
+export function plainTextOf(body: JsonObject): string {
   const text = memberOf(body, textMember);
-  return typeof text === 'string' ? text : '';
+  return typeof text === 'string' ? text.toWellFormed() : '';
 }
 
 /** The text that editors see. */
@@ -81,6 +82,15 @@ export function emptyText(): Doc {
   return new Doc({ gc: false });
 }
 
+/** A copy of the text, with the edits of this state. */
+export function copyOf(doc: Doc, state = snapshot(doc)): Doc {
+  return createDocFromSnapshot(doc, state, emptyText());
+}
+
+export function addEdits(doc: Doc, from: Doc): void {
+  applyUpdate(doc, encodeStateAsUpdate(from));
+}
+
 /** The members that store a text, for a body. */
 export function storedText(doc: Doc): { readonly text: string; readonly yjs: string } {
   return { [textMember]: sharedText(doc), [stateMember]: toBase64(encodeStateAsUpdate(doc)) };
@@ -90,16 +100,18 @@ export interface KeptTexts {
   readonly digest: Digest;
   /** Whether every text gets a state, because conflicts of texts are merged. Otherwise a text keeps the state that it has. */
   readonly always: boolean;
+  /** Tells this write from an equal one of somebody else, who may take it back later. */
+  readonly writer?: string | undefined;
 }
 
 /**
- * The body of an edit, with the state of the text that it replaces. Other bodies stay as they are.
+ * The body of an edit, with the state of the text that it replaces. The plain text stays as it was sent.
  * @param before the body that the edit replaces, if there is one
  */
 export function withState(
   edited: Uint8Array,
   before: Uint8Array | undefined,
-  { always, digest }: KeptTexts,
+  { always, digest, writer }: KeptTexts,
 ): Uint8Array {
   if (!always && (before === undefined || !mentions(before, stateName))) return edited;
   if (always && !mentions(edited, textName) && (before === undefined || !mentions(before, textName)))
@@ -114,7 +126,10 @@ export function withState(
   if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
   const doc = former ?? emptyText();
   changeText(doc, plainTextOf(parent), digest);
-  return encoder.encode(canonicalJson({ ...body, ...storedText(changed(doc, own, body, digest)) }, depthMax));
+  if (own !== undefined) addEdits(doc, own);
+  // Documents that begin with the same text have the same state, so that later edits of both fit together.
+  changeText(doc, plainTextOf(body), digest, doc.store.clients.size === 0 ? undefined : writer);
+  return encoder.encode(canonicalJson({ ...body, [stateMember]: storedText(doc).yjs }, depthMax));
 }
 
 /** Whether the body may have a text of this name. This is much faster than parsing it. */
@@ -124,10 +139,9 @@ function mentions(body: Uint8Array, name: Uint8Array): boolean {
   return false;
 }
 
-/** The text of one side of a conflict, for a side without a state as a change of the body from which all sides come. */
-export function openSince(body: JsonObject, base: JsonObject, digest: Digest): Doc {
-  const doc = openState(body) ?? changed(openState(base) ?? emptyText(), undefined, base, digest);
-  return changed(doc, undefined, body, digest);
+/** The shared text of a body, without a look at earlier revisions. */
+export function openBody(body: JsonObject, digest: Digest): Doc {
+  return changeText(openState(body) ?? emptyText(), plainTextOf(body), digest);
 }
 
 /** The shared text that a revision stands for. */
@@ -140,14 +154,8 @@ export function openText(newest: TextRevision, sources: TextSources, depth = 0):
   if (own !== undefined && isWrittenByNode(body, own, before)) return own;
   const doc =
     parent !== undefined && depth < revisionsMax ? openText(parent, sources, depth + 1) : emptyText();
-  return changed(doc, own, body, sources.digest);
-}
-
-/** The text after an edit that may bring a state of its own. */
-function changed(doc: Doc, own: Doc | undefined, body: JsonObject, digest: Digest): Doc {
-  if (own !== undefined) applyUpdate(doc, encodeStateAsUpdate(own));
-  changeText(doc, plainTextOf(body), digest);
-  return doc;
+  if (own !== undefined) addEdits(doc, own);
+  return changeText(doc, plainTextOf(body), sources.digest);
 }
 
 /** The revision in which the text or its state changed last. */
@@ -214,19 +222,29 @@ function memberOf(body: JsonObject, name: string): unknown {
   return Object.hasOwn(body, name) ? body[name] : undefined;
 }
 
-/** Edits the shared text until it reads as wanted. The same change of the same text is the same edit on every node. */
-function changeText(doc: Doc, wanted: string, digest: Digest): void {
+/** Edits the shared text until it reads as wanted. The same change of the same text by the same writer is one edit on every node. */
+export function changeText(doc: Doc, wanted: string, digest: Digest, writer = ''): Doc {
   const present = sharedText(doc);
-  if (present === wanted) return;
-  const changes = differences(present, wanted);
+  if (present === wanted) return doc;
   const text = doc.getText(textMember);
-  writeAs(doc, digest(encoder.encode(JSON.stringify([present, changes]))), () => {
+  const plain = differences(present, wanted);
+  const changes = text.length === present.length ? plain : aroundPictures(text, plain);
+  writeAs(doc, digest(encoder.encode(JSON.stringify([present, changes]) + writer)), () => {
     // From the end, so that earlier places stay the same.
     for (const { index, insert, remove } of changes.toReversed()) {
       if (remove.length > 0) text.delete(index, remove.length);
       if (insert.length > 0) text.insert(index, insert);
     }
+    // The pictures go with the last word, as when the document is deleted.
+    if (wanted === '') text.delete(0, text.length);
   });
+  assert(sharedText(doc) === wanted, 'the edits lead to the wanted text');
+  return doc;
+}
+
+/** Like {@link changeText}, for a state beside which another one with the same words exists. Each gets an edit of its own. */
+export function rewriteText(doc: Doc, wanted: string, digest: Digest): Doc {
+  return changeText(doc, wanted, digest, toBase64(encodeStateVector(doc)));
 }
 
 /** Writes into the document as an author whose number follows from these hex digits, so that every node writes the same. */
@@ -252,22 +270,4 @@ function freeClient(doc: Doc, made: string): number {
   let client = Number.parseInt(made.slice(0, hexDigitsOfClient), 16);
   while (doc.store.clients.has(client)) client = (client + 1) % clientsMax;
   return client;
-}
-
-interface Difference {
-  readonly index: number;
-  readonly remove: string;
-  readonly insert: string;
-}
-
-function differences(before: string, after: string): readonly Difference[] {
-  const { index, insert, remove } = simpleDiffString(before, after);
-  const removed = before.slice(index, index + remove);
-  if (removed === '' || insert === '' || removed.length + insert.length > comparedLengthMax)
-    return [{ index, insert, remove: removed }];
-  return diffAuto(removed, insert).map((part) => ({
-    index: index + part.index,
-    insert: part.insert,
-    remove: part.remove,
-  }));
 }

@@ -4,23 +4,34 @@
  *
  *     before   Hello world
  *     sides    Hello brave world │ Hello world!     merged   Hello brave world!
+ *
+ * 1. A merge looks only at the sides and their base. Nodes do not always know the same revisions in between.
+ * 2. A merge of related states has all their edits, and inserts nothing. So nodes that merge each other's merges come to an end.
  */
 
-import { applyUpdate, encodeStateAsUpdate, snapshot } from 'yjs';
+import { type Doc, emptySnapshot, snapshot } from 'yjs';
 import { canonicalJson } from './canonical-json.ts';
 import type { JsonObject } from './json-values.ts';
+import { wasEditedLive } from './live-history.ts';
 import {
-  emptyText,
+  addEdits,
+  changeText,
+  copyOf,
   hasAllOf,
   hasSameText,
-  openSince,
+  openBody,
   openState,
+  plainTextOf,
+  rewriteText,
+  sharedText,
   stateMember,
   storedText,
   textMember,
 } from './live-text.ts';
+import { removeRepeatedEdits } from './repeated-edits.ts';
 import type { Digest } from './revision.ts';
-import { noteClashes } from './text-clashes.ts';
+import { addClashes, clashesOf, noteClashes } from './text-clashes.ts';
+import { commonLines } from './text-differences.ts';
 
 const depthMax = Number.MAX_SAFE_INTEGER;
 
@@ -32,15 +43,84 @@ export function mergedText(sides: readonly JsonObject[], base: JsonObject, diges
   const [first] = sides;
   if (first === undefined || sides.every((side) => hasSameText(side, first)))
     return membersOf(first ?? {}, isOfText);
-  const merged = emptyText();
-  // Nodes with the same sides know the same base, but not always the same revisions in between.
+  return storedText(mergeSides(sides, base, digest));
+}
+
+/** The shared text of {@link mergedText}. @param sides at least one */
+export function mergeSides(sides: readonly JsonObject[], base: JsonObject, digest: Digest): Doc {
+  const origin = openBody(base, digest);
+  const withState: Doc[] = [];
+  const plain: string[] = [];
   for (const side of sides) {
-    const before = snapshot(merged);
-    const doc = openSince(side, base, digest);
-    applyUpdate(merged, encodeStateAsUpdate(doc));
-    noteClashes(merged, [before, snapshot(doc)], digest);
+    const own = openState(side);
+    if (own === undefined || hasAllOf(origin, own)) plain.push(plainTextOf(side));
+    else withState.push(changeText(own, plainTextOf(side), digest));
   }
-  return storedText(merged);
+  const authors = new Set(withState.flatMap(authorsOf).filter((author) => !origin.store.clients.has(author)));
+  const [first = copyOf(origin), ...others] = withState;
+  const ofStates = others.reduce((merged, doc) => mergeStates([merged, doc], origin, digest), first);
+  return plain.reduce((merged, text) => {
+    const doc = changeText(copyOf(origin), text, digest);
+    if (!hasAllOf(merged, origin) || areUnrelatedCopies([merged, doc], origin))
+      return mergedByWords([merged, doc], origin, digest);
+    // Somebody on another side has made the same change, and may have taken it back.
+    const isTaken = authorsOf(doc).some((author) => authors.has(author));
+    return united([merged, isTaken ? rewriteText(copyOf(origin), text, digest) : doc], origin, digest);
+  }, ofStates);
+}
+
+type Pair = readonly [Doc, Doc];
+
+function mergeStates(pair: Pair, origin: Doc, digest: Digest): Doc {
+  // A state that editors hold cannot be given up.
+  if (pair.every(wasEditedLive) || !areUnrelatedCopies(pair, origin)) return united(pair, origin, digest);
+  // All nodes prefer the same state, so that one is left in the end.
+  const rankOf = (doc: Doc) => (wasEditedLive(doc) ? -1 : authorsOf(doc).reduce((a, b) => Math.min(a, b)));
+  const [one, other] = pair;
+  return mergedByWords(rankOf(one) < rankOf(other) ? pair : [other, one], origin, digest);
+}
+
+/** Whether the states were made of different revisions of a plain text. Together they would have that text twice. */
+function areUnrelatedCopies(pair: Pair, origin: Doc): boolean {
+  const [one, other] = pair;
+  return !authorsOf(one).some((author) => other.store.clients.has(author)) && textBefore(pair, origin) !== '';
+}
+
+/** Adds the second text to the first one. */
+function united([one, other]: Pair, origin: Doc, digest: Digest): Doc {
+  const sides = [snapshot(one), snapshot(other)] as const;
+  addEdits(one, other);
+  removeRepeatedEdits(
+    one.getText(textMember),
+    hasAllOf(one, origin) ? snapshot(origin) : emptySnapshot,
+    sides,
+  );
+  noteClashes(one, sides, digest);
+  return one;
+}
+
+/** Merges the plain texts of two states that do not fit together. The first state goes on with the result. */
+function mergedByWords(pair: Pair, origin: Doc, digest: Digest): Doc {
+  const [one, other] = pair;
+  const before = openBody({ [textMember]: textBefore(pair, origin) }, digest);
+  const anew = (doc: Doc) => changeText(copyOf(before), sharedText(doc), digest);
+  const merged = united([anew(one), anew(other)], before, digest);
+  addClashes(one, [...clashesOf(merged).values()], digest);
+  return rewriteText(one, sharedText(merged), digest);
+}
+
+/** The text of the base. Without one, the lines that both sides have stand in for it. */
+function textBefore([one, other]: Pair, origin: Doc): string {
+  return sharedText(origin) || commonLines(sharedText(one), sharedText(other));
+}
+
+function authorsOf(doc: Doc): readonly number[] {
+  return [...doc.store.clients.keys()];
+}
+
+/** A member `text` that is a number or an object is merged like any other member. */
+export function hasTextOrNone(body: JsonObject): boolean {
+  return typeof (body[textMember] ?? '') === 'string';
 }
 
 /** Whether two bodies have the same members, and texts with the same edits. */

@@ -23,7 +23,7 @@ import { canonicalJson } from './canonical-json.ts';
 import type { AttachmentStub } from './document.ts';
 import { readJsonText } from './json-text.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
-import { areEqualTexts, mergedText, withoutText } from './merged-text.ts';
+import { areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
 import {
   compareRevisions,
   type Digest,
@@ -204,8 +204,9 @@ function mergedBody(
   if (live.every(({ body }) => isEqual(body, first))) return first;
   const bodies = live.map(({ body }) => parsed(body));
   const before = base.kind === 'known' ? parsed(base.body) : {};
-  const texts = mergesText ? mergedText(bodies, before, digest) : {};
-  const [others, ancestor] = mergesText ? [bodies.map(withoutText), withoutText(before)] : [bodies, before];
+  const isText = mergesText && bodies.every(hasTextOrNone);
+  const texts = isText ? mergedText(bodies, before, digest) : {};
+  const [others, ancestor] = isText ? [bodies.map(withoutText), withoutText(before)] : [bodies, before];
   // Sides that differ in their texts only need no ancestor.
   const isSame = new Set(others.map((members) => canonicalJson(members, depthMax))).size === 1;
   if (base.kind === 'lost' && !isSame) return 'conflict';

@@ -42,11 +42,15 @@ function isClash(note: Partial<Clash> | null): note is Clash {
 export function noteClashes(doc: Doc, [one, other]: readonly [Snapshot, Snapshot], digest: Digest): void {
   const shared = sharedBy(one, other);
   if (isEqualState(shared, one) || isEqualState(shared, other)) return;
-  const notes = doc.getMap<Clash>(clashesName);
-  if (notes.size >= notesMax) return;
-  const [before, ...sides] = [shared, one, other].map((state) => textWith(doc, state).split('\n'));
+  if (doc.getMap(clashesName).size >= notesMax) return;
+  const [before, ...sides] = [shared, one, other].map((state) => textWith(doc, state).split(/\r?\n/));
   if (before === undefined || sides.some(({ length }) => length > linesMax)) return;
-  for (const clash of clashingLines(before, sides)) {
+  addClashes(doc, clashingLines(before, sides), digest);
+}
+
+export function addClashes(doc: Doc, clashes: Iterable<Clash>, digest: Digest): void {
+  const notes = doc.getMap<Clash>(clashesName);
+  for (const clash of clashes) {
     const key = digest(encoder.encode(JSON.stringify(clash)));
     const name = key.slice(0, keyLength);
     if (notes.size < notesMax && !notes.has(name)) writeAs(doc, key, () => notes.set(name, clash));

@@ -15,7 +15,7 @@ import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { readJsonText } from '../../document/json-text.ts';
 import { changesBetween, textAt, type Version, versionsOf } from '../../document/live-history.ts';
-import { openSince } from '../../document/live-text.ts';
+import { openBody } from '../../document/live-text.ts';
 import { clashesOf } from '../../document/text-clashes.ts';
 import { failure } from '../../errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
@@ -86,7 +86,7 @@ function showHistory(exchange: Exchange, database: Database, id: string): void {
   const found = database.read(id);
   if (found.kind !== 'found') throw failure('not_found', found.kind);
   const { body, revision: rev } = found.document;
-  const doc = openSince(readJsonText(body) as JsonObject, {}, digest128);
+  const doc = openBody(readJsonText(body) as JsonObject, digest128);
   const versions = versionsOf(doc);
   const to = count(query, 'version');
   if (to === undefined) {

@@ -1,0 +1,69 @@
+/**
+ * Two people made the same change apart from each other. Yjs keeps the edits of both, and the merge removes what is too much.
+ *
+ *     before   one side                  other side   by Yjs   merged
+ *     [ ]      [x]                       [x]          [xx]     [x]
+ *     [ ]      [x], and then [ ] again   [x]          [x ]     [x]
+ *
+ * These rules only delete. So nodes that merge each other's merges come to an end, also with nodes that lack the rules.
+ */
+
+import type { Snapshot, Text } from 'yjs';
+import { isKnownIn, isShownIn, type Piece, piecesOf, removePlaces } from './text-pieces.ts';
+
+/** @param text has the edits of the base and of both sides */
+export function removeRepeatedEdits(
+  text: Text,
+  base: Snapshot,
+  [one, other]: readonly [Snapshot, Snapshot],
+): void {
+  const surplus = changedStretches(piecesOf(text, [base, one, other]), base).flatMap((stretch) => {
+    const shown = stretch.filter(({ isShown }) => isShown);
+    const ofOne = shown.filter((piece) => !isKnownIn(other, piece));
+    const ofOther = shown.filter((piece) => !isKnownIn(one, piece));
+    if (ofOne.length === 0 || ofOther.length === 0 || shown.some((piece) => piece.text === '')) return [];
+    const [before, first, second] = [base, one, other].map((state) =>
+      lettersOf(stretch.filter((piece) => isShownIn(state, piece))),
+    );
+    if (first === second && lettersOf(ofOne) === lettersOf(ofOther)) return later(ofOne, ofOther);
+    if (first === before) return ofOne;
+    return second === before ? ofOther : twins(stretch, [ofOne, ofOther]);
+  });
+  removePlaces(text, surplus);
+}
+
+/** The pieces between those that are left of the base. */
+function changedStretches(pieces: readonly Piece[], base: Snapshot): readonly (readonly Piece[])[] {
+  const stretches: Piece[][] = [[]];
+  for (const piece of pieces) {
+    if (piece.isShown && isKnownIn(base, piece)) stretches.push([]);
+    else stretches.at(-1)!.push(piece);
+  }
+  return stretches;
+}
+
+/** One of each two pieces that have the same words, and were written between the same characters. */
+function twins(stretch: readonly Piece[], sides: readonly (readonly Piece[])[]): readonly Piece[] {
+  const counts = new Map<number, number>();
+  for (const { id } of stretch) counts.set(id.client, (counts.get(id.client) ?? 0) + 1);
+  // Parts of two different words may be equal by chance. So a twin is all that its author wrote here.
+  const [ofOne = [], ofOther = []] = sides.map((side) =>
+    side.filter(({ id }) => counts.get(id.client) === 1),
+  );
+  const keyOf = ({ between, text }: Piece) => JSON.stringify([between, text]);
+  const byKey = new Map(ofOne.map((piece) => [keyOf(piece), piece]));
+  return ofOther.flatMap((piece) => {
+    const twin = byKey.get(keyOf(piece));
+    byKey.delete(keyOf(piece));
+    return twin === undefined ? [] : later([twin], [piece]);
+  });
+}
+
+/** The order in the text is the same on all nodes, so no node deletes the first of several equal edits. */
+function later(one: readonly Piece[], other: readonly Piece[]): readonly Piece[] {
+  return one[0]!.place > other[0]!.place ? one : other;
+}
+
+function lettersOf(pieces: readonly Piece[]): string {
+  return pieces.map(({ text }) => text).join('');
+}

@@ -1,0 +1,82 @@
+/**
+ * A shared text as Yjs keeps it: a row of pieces, each by one author, the deleted ones among them. Yjs counts a picture as one place,
+ * and the plain text does not have it.
+ *
+ *     plain text   a b   c          index   0 1   2
+ *     shared text  a b ▣ c          place   0 1 2 3
+ */
+
+import { ContentString, type ID, isDeleted, type Snapshot, type Text } from 'yjs';
+import type { Difference } from './text-differences.ts';
+
+export interface Places {
+  readonly place: number;
+  readonly length: number;
+}
+
+export interface Piece extends Places {
+  readonly id: ID;
+  /** The characters between which the author wrote the piece. */
+  readonly between: readonly (ID | null)[];
+  /** Empty for a picture. */
+  readonly text: string;
+  readonly isShown: boolean;
+}
+
+/** @param states each of them has a piece whole or not at all */
+export function piecesOf(text: Text, states: readonly Snapshot[] = []): readonly Piece[] {
+  const pieces: Piece[] = [];
+  text.doc?.transact(() => {
+    // Yjs splits pieces at the bounds of a state that it shows, and joins them again after the transaction.
+    for (const state of states) text.toDelta(state);
+    let place = 0;
+    for (let item = text._start; item !== null; item = item.right) {
+      if (!item.countable) continue;
+      const { content, deleted, id, length, origin, rightOrigin } = item;
+      const letters = content instanceof ContentString ? content.str : '';
+      pieces.push({ id, between: [origin, rightOrigin], text: letters, isShown: !deleted, place, length });
+      if (!deleted) place += length;
+    }
+  });
+  return pieces;
+}
+
+export function isKnownIn({ sv }: Snapshot, { id }: Piece): boolean {
+  return id.clock < (sv.get(id.client) ?? 0);
+}
+
+export function isShownIn(state: Snapshot, piece: Piece): boolean {
+  return isKnownIn(state, piece) && !isDeleted(state.ds, piece.id);
+}
+
+/** @param ranges do not overlap */
+export function removePlaces(text: Text, ranges: readonly Places[]): void {
+  let at = 0;
+  const steps = ranges
+    .toSorted((a, b) => a.place - b.place)
+    .flatMap(({ length, place }) => {
+      const retain = place - at;
+      at = place + length;
+      return [{ retain }, { delete: length }];
+    });
+  text.applyDelta(steps);
+}
+
+/** Moves differences of the plain text to their places. A writer of plain text does not see the pictures, so they stay. */
+export function aroundPictures(text: Text, differences: readonly Difference[]): readonly Difference[] {
+  const pictures = piecesOf(text)
+    .filter((piece) => piece.isShown && piece.text === '')
+    .map(({ place }, count) => place - count);
+  const placed: Difference[] = [];
+  let passed = 0;
+  const next = () => pictures[passed] ?? Number.POSITIVE_INFINITY;
+  for (let { index, insert, remove } of differences) {
+    do {
+      while (next() < index || (next() === index && remove !== '')) passed++;
+      const length = Math.min(remove.length, next() - index);
+      placed.push({ index: index + passed, insert, remove: remove.slice(0, length) });
+      [index, insert, remove] = [index + length, '', remove.slice(length)];
+    } while (remove !== '');
+  }
+  return placed;
+}

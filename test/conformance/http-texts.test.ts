@@ -1,0 +1,258 @@
+/** Every reader gets a text as it was sent, whichever way it came. `TERCET_TEXT_RUNS=2000` tries more stories. */
+
+import { randomUUID } from 'node:crypto';
+import fc from 'fast-check';
+import { afterEach, describe, expect, it } from 'vitest';
+import { emptyText, storedText } from '../../src/document/live-text.ts';
+import type { LiveEditor } from '../end-to-end/live-editors.ts';
+import { closeAll, open, type World } from './live-world.ts';
+
+afterEach(closeAll);
+
+const numRuns = Number(process.env.TERCET_TEXT_RUNS ?? 20);
+const timeout = 60_000 + numRuns * 1_000;
+const soon = { interval: 2, timeout: 5_000 };
+const limits = { pauseMs: 1, beatMs: 60_000 };
+const picture = { image: 'cat.png' };
+
+const word = fc.constantFrom(
+  'milk',
+  'a',
+  ' ',
+  '. ',
+  '[ ]',
+  '우유',
+  '牛乳',
+  'حليب',
+  'e\u0301',
+  '😀',
+  '😁',
+  '👩‍👧',
+  '𠀀',
+  '\ufeff',
+  '\0',
+);
+const lineEnd = fc.constantFrom('\n', '\r\n', '\r', '\n\n', '\u2028');
+const words = fc.array(word, { maxLength: 4 }).map((all) => all.join(''));
+const someText = fc
+  .array(fc.oneof(words, lineEnd), { maxLength: 14, size: 'max' })
+  .map((all) => all.join(''));
+const splices = fc.array(fc.tuple(fc.nat(200), fc.nat(3), fc.oneof(words, lineEnd)), {
+  minLength: 1,
+  maxLength: 4,
+});
+
+interface Stored {
+  readonly _rev?: string;
+  readonly _revisions?: { readonly start: number; readonly ids: readonly string[] };
+  readonly text: string;
+  readonly yjs?: string | undefined;
+}
+
+const forEditors = (text: string) => text.replace(/\r+\n/g, '\n');
+
+/** One document, the ways to write it, and its readers. */
+function documentIn({ app, edit }: World) {
+  const id = randomUUID();
+  const send = async (method: string, path: string, body?: object) => {
+    const { json, status } = await app.request(method, `/pages/${path}`, body);
+    expect(status, JSON.stringify(json)).toBeLessThan(300);
+    return json;
+  };
+  const get = (): Promise<Stored> => send('GET', `${id}?revs=true`);
+  const put = ({ _revisions, ...body }: Stored) => send('PUT', id, body);
+  let editor: LiveEditor | undefined;
+  const opened = async () => {
+    editor ??= edit(id);
+    await expect.poll(() => editor?.provider.synced, soon).toBe(true);
+    return editor;
+  };
+  const expectText = async (text: string) => {
+    await expect.poll(async () => (await get()).text, soon).toBe(text);
+    const feed = await send('POST', '_changes?include_docs=true&filter=_doc_ids', { doc_ids: [id] });
+    expect(feed.results[0].doc.text).toBe(text);
+    if (editor !== undefined) await expect.poll(editor.read, soon).toBe(forEditors(text));
+  };
+  return {
+    get,
+    put,
+    opened,
+    expectText,
+    bulk: ({ _revisions, ...body }: Stored) => send('POST', '_bulk_docs', { docs: [{ ...body, _id: id }] }),
+    remove: ({ _rev }: Stored) => send('DELETE', `${id}?rev=${_rev}`),
+    /** Brings a child of the revision, as a device does. */
+    async replicate({ _revisions: { ids, start } = { start: 0, ids: [] }, ...body }: Stored, mark = 'd') {
+      const _revisions = { start: start + 1, ids: [mark.repeat(32), ...ids] };
+      const child = { ...body, _id: id, _rev: `${start + 1}-${mark.repeat(32)}`, _revisions };
+      await send('POST', '_bulk_docs', { new_edits: false, docs: [child] });
+      await app.databases.get('pages').conflictsSettled();
+      return child;
+    },
+    async typeBehind(text: string) {
+      const { read, text: shared } = await opened();
+      await expect.poll(read, soon).toBe(forEditors(text));
+      shared.insert(shared.length, '!');
+      await expectText(`${forEditors(text)}!`);
+    },
+    close: () => editor?.close(),
+  };
+}
+
+function withPictures(parts: readonly string[]): Stored {
+  const doc = emptyText();
+  const delta = parts.flatMap((insert) => [{ insert: picture }, { insert, attributes: { bold: true } }]);
+  doc.getText('text').applyDelta(delta);
+  return storedText(doc);
+}
+
+async function compact({ app }: World): Promise<void> {
+  const database = app.databases.get('pages');
+  database.compact();
+  await expect.poll(async () => (await database.info()).compactRunning, soon).toBe(false);
+}
+
+async function openWith(
+  resolver: 'keep' | 'text' | 'last-write-wins',
+  pauseMs = limits.pauseMs,
+): Promise<World> {
+  const world = await open({ limits: { ...limits, pauseMs, waitMsMax: pauseMs } });
+  await world.app.databases.get('pages').setResolver(resolver);
+  return world;
+}
+
+describe.each(['keep', 'text'] as const)('a text in a database with the rule %s', (resolver) => {
+  it('is read as it was sent', { timeout }, async () => {
+    const world = await openWith(resolver);
+    const way = fc.constantFrom(
+      'put',
+      'bulk',
+      'replicate',
+      'replicate',
+      'restore',
+      'create again',
+      'open',
+      'type',
+      'compact',
+    );
+    const story = fc.record({
+      parts: fc.array(someText, { minLength: 1, maxLength: 3 }),
+      hasPictures: fc.boolean(),
+      first: fc.constantFrom('put', 'replicate'),
+      steps: fc.array(fc.record({ way, splices, hasState: fc.boolean() }), { minLength: 2, maxLength: 8 }),
+    });
+    const property = fc.asyncProperty(story, async ({ first, hasPictures, parts, steps }) => {
+      const document = documentIn(world);
+      await document[first](hasPictures ? withPictures(parts) : { text: parts.join('') });
+      await document.expectText(parts.join(''));
+      const backup = await document.get();
+      for (const { hasState, splices, way } of steps) {
+        const now = await document.get();
+        const letters = [...now.text];
+        for (const [at, count, put] of splices) letters.splice(at % (letters.length + 1), count, put);
+        const { text, yjs } =
+          way === 'restore' ? backup : { text: letters.join(''), yjs: hasState ? now.yjs : undefined };
+        if (way === 'open') await document.opened();
+        else if (way === 'type') await document.typeBehind(now.text);
+        else if (way === 'compact') await compact(world);
+        else {
+          if (way === 'create again') await document.remove(now).then(() => document.put({ text, yjs }));
+          else await document[way === 'restore' ? 'bulk' : way]({ ...now, text, yjs });
+          await document.expectText(text);
+        }
+      }
+      await document.typeBehind((await document.get()).text);
+      document.close();
+    });
+    await fc.assert(property, { numRuns, endOnFailure: true });
+  });
+
+  it('has the lines of two writers once, also when a device writes on after a merge', {
+    timeout,
+  }, async () => {
+    const world = await openWith(resolver);
+    const turn = fc.record({
+      by: fc.constantFrom('device', 'put', 'replicate'),
+      at: fc.subarray([0, 2, 4], { minLength: 1 }),
+      words,
+    });
+    const story = fc.record({
+      end: fc.constantFrom('\n', '\r\n', '\r', '\n\n'),
+      first: fc.constantFrom('put', 'replicate', 'pictures'),
+      isOpen: fc.boolean(),
+      turns: fc.array(turn, { minLength: 2, maxLength: 6 }),
+    });
+    const property = fc.asyncProperty(story, async ({ end, first, isOpen, turns }) => {
+      const document = documentIn(world);
+      const lines = ['one', '둘', '三', 'vier', '🖐', 'шесть'].map(
+        (name, at) => `L${at} ${name} E${at}${end}`,
+      );
+      let wanted = lines.join('');
+      await (first === 'pictures' ? document.put(withPictures(lines)) : document[first]({ text: wanted }));
+      if (isOpen) await document.opened();
+      let device = await document.get();
+      // Without a rule, the other writer would go on with the side that happens to win.
+      const ordered =
+        resolver === 'text'
+          ? turns
+          : turns.toSorted((a, b) => Number(a.by === 'device') - Number(b.by === 'device'));
+      if (turns[0]?.by === 'device') await document.put({ ...device, text: wanted });
+      for (const [count, { at, by, words }] of ordered.entries()) {
+        const marks = at.map((line) => `E${by === 'device' ? line : line + 1}`);
+        const changed = (text: string) =>
+          marks.reduce((all, mark) => all.replace(mark, `${words} w${count} ${mark}`), text);
+        const now = by === 'device' ? device : await document.get();
+        const next = { ...now, text: changed(now.text) };
+        if (by === 'device') device = await document.replicate(next, 'a');
+        else await document[by](next);
+        wanted = changed(wanted);
+        if (resolver === 'text') await document.expectText(wanted);
+      }
+      await document.typeBehind(wanted);
+      document.close();
+    });
+    await fc.assert(property, { numRuns, endOnFailure: true });
+  });
+});
+
+describe('a text', () => {
+  it('keeps its pictures, and the words that are not stored yet, through a write over HTTP', async () => {
+    const document = documentIn(await openWith('keep', 60_000));
+    await document.put(withPictures(['call Ann\r\nswim\r\n', 'bake\r\n']));
+    const { read, text } = await document.opened();
+    text.insert(14, ' far');
+    await document.put({ ...(await document.get()), text: 'call Ben\r\nswim\r\ncook\r\nrest' });
+    await expect.poll(read).toBe('call Ben\nswim far\ncook\nrest');
+    const parts = text
+      .toDelta()
+      .map(({ insert }: { readonly insert: unknown }) => (typeof insert === 'string' ? insert : '▣'));
+    expect(parts.join('')).toBe('▣call Ben\nswim far\n▣cook\nrest');
+  });
+
+  it('keeps the words of its editors when another side wins by last-write-wins', async () => {
+    const document = documentIn(await openWith('last-write-wins'));
+    await document.put({ text: 'milk' });
+    const before = await document.get();
+    await document.typeBehind('milk');
+    await document.replicate({ ...before, text: 'tea, milk' }, 'f');
+    await document.typeBehind('tea, milk!');
+  });
+
+  it('is merged when it is long, and both sides change both of its ends', async () => {
+    const document = documentIn(await openWith('text'));
+    const middle = Array.from({ length: 10_000 }, (_, at) => `line ${at}\n`).join('');
+    const before = await document.replicate({ text: `a\nb\n${middle}c\nd` });
+    await document.replicate({ ...before, text: `A\nb\n${middle}C\nd` }, 'a');
+    await document.replicate({ ...before, text: `a\nB\n${middle}c\nD` }, 'b');
+    expect((await document.get()).text.replaceAll(middle, '…')).toBe('A\nB\n…C\nD');
+  });
+
+  it('is not there twice when its base was compacted before the merge', async () => {
+    const world = await openWith('text');
+    const document = documentIn(world);
+    const before = await document.replicate({ text: 'milk\n\neggs\n' });
+    await document.replicate({ ...before, text: 'tea\nmilk\n\neggs\n' }, 'a');
+    await compact(world);
+    await document.replicate({ ...before, text: 'milk\n\neggs\nham\n' }, 'b');
+    await document.expectText('tea\nmilk\n\neggs\nham\n');
+  });
+});

@@ -1,0 +1,83 @@
+/** A node with live editing and the database `pages`, and editors for it. */
+
+import { expect } from 'vitest';
+import { Pages, type PagesContext } from '../../src/collaborate/pages.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { PeerRequestError } from '../../src/peers/peer-link.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
+import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
+
+/** Times that a test can wait for. */
+const quick = { pauseMs: 20, waitMsMax: 100, lingerMs: 50, beatMs: 200, joinMsMax: 100 };
+
+const editors: LiveEditor[] = [];
+const closers: (() => Promise<void>)[] = [];
+const defects: unknown[] = [];
+export const warnings: string[] = [];
+
+/** Ends everything that a test has opened. */
+export async function closeAll(): Promise<void> {
+  for (const editor of editors.splice(0)) editor.close();
+  for (const close of closers.splice(0).reverse()) await close();
+  expect(defects.splice(0)).toEqual([]);
+  warnings.length = 0;
+}
+
+export function openPages(databases: Databases, changes: Partial<PagesContext> = {}): Pages {
+  const pages = new Pages({
+    inbox: new Inbox('n1'),
+    node: 'n1',
+    databases,
+    clock: systemClock,
+    digest: digest128,
+    log: { info: () => {}, warn: (_fields, message) => warnings.push(message), error: () => {} },
+    documentBytesMax: 1_000_000,
+    peers: () => [],
+    leader: () => undefined,
+    request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'no peers')),
+    onDefect: (error) => defects.push(error),
+    ...changes,
+    limits: { ...quick, ...changes.limits },
+  });
+  closers.push(() => pages.close());
+  return pages;
+}
+
+export interface World {
+  readonly app: TestApp;
+  readonly pages: Pages;
+  edit(id: string, options?: LiveEditorOptions): LiveEditor;
+  stored(id: string): Promise<{ readonly status: number; readonly text: unknown; readonly _rev: string }>;
+}
+
+export async function open(
+  changes: Partial<PagesContext> = {},
+  options: TestAppOptions = {},
+): Promise<World> {
+  let pages: Pages | undefined;
+  const app = await startTestApp({
+    ...options,
+    collaboration: (databases) => {
+      pages = openPages(databases, changes);
+      return pages;
+    },
+  });
+  closers.unshift(() => app.close());
+  await app.databases.create('pages');
+  return {
+    app,
+    pages: pages!,
+    edit(id, editorOptions) {
+      const editor = openEditor(app.url, 'pages', id, editorOptions);
+      editors.push(editor);
+      return editor;
+    },
+    async stored(id) {
+      const { json, status } = await app.request('GET', `/pages/${id}`);
+      return { status, ...json };
+    },
+  };
+}
