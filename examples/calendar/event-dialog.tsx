@@ -148,6 +148,7 @@ function WhenFields({ when, onChange }: WhenProps) {
           />
         </label>
       </div>
+      {!allDay && <p class="quiet">{words().noZone}</p>}
     </>
   );
 }

@@ -21,10 +21,12 @@ const look = HighlightStyle.define([
 
 export function Editor({ page }: { readonly page: LivePage }) {
   const place = useRef<HTMLDivElement>(null);
+  const isReadOnly = page.isReadOnly.value;
   useEffect(() => {
     const extensions = [
       keymap.of(yUndoManagerKeymap),
       minimalSetup,
+      EditorState.readOnly.of(isReadOnly),
       markdown(),
       syntaxHighlighting(look),
       EditorView.lineWrapping,
@@ -35,6 +37,6 @@ export function Editor({ page }: { readonly page: LivePage }) {
     const view = new EditorView({ state, parent: place.current! });
     view.focus();
     return () => view.destroy();
-  }, [page]);
+  }, [page, isReadOnly]);
   return <div ref={place} class="writing" />;
 }

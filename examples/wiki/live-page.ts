@@ -2,8 +2,9 @@
 
 import { signal } from '@preact/signals';
 import { diffChars } from 'diff';
+import { readAuthMessage } from 'y-protocols/auth';
 import { Awareness } from 'y-protocols/awareness';
-import { WebsocketProvider } from 'y-websocket';
+import { messageAuth, WebsocketProvider } from 'y-websocket';
 import { Doc } from 'yjs';
 import { findNodes, type TercetNode } from '../shared/nodes.ts';
 import { personName } from '../shared/person.ts';
@@ -21,6 +22,7 @@ export interface Clash {
 
 export type LivePage = ReturnType<typeof openLivePage>;
 
+const connectMsMax = 8_000;
 const colours = ['#c2410c', '#0f766e', '#7c3aed', '#be185d', '#1d4ed8', '#4d7c0f', '#a16207', '#b91c1c'];
 
 /** @param id of the document in the database `wiki` */
@@ -34,25 +36,44 @@ export function openLivePage(id: string) {
   const clashes = signal<readonly Clash[]>([]);
   const people = signal<readonly Person[]>([]);
   const isConnected = signal(false);
+  /** The reason why the node does not take the text. */
+  const refusal = signal<string | undefined>(undefined);
+  const isReadOnly = signal(false);
   let provider: WebsocketProvider | undefined;
   let isClosed = false;
 
+  const refuse = (reason: string) => {
+    if (isReadOnly.value) return;
+    refusal.value = reason;
+    // A text that cannot be stored needs somebody who corrects it.
+    isReadOnly.value = !reason.startsWith('The text cannot be stored');
+  };
   const connect = (nodes: readonly TercetNode[]) => {
     if (isClosed || nodes.length === 0) return;
     const addresses = nodes.map(({ url }) => `${url.replace(/^http/, 'ws')}/wiki/_collaborate`);
-    const made = new WebsocketProvider(addresses[0]!, encodeURIComponent(id), doc, { awareness });
+    const made = new WebsocketProvider(addresses[0]!, encodeURIComponent(id), doc, {
+      awareness,
+      connect: false,
+    });
     provider = made;
     // The text stays in `doc`, so the next node hears of everything that the last one did not pass on.
     made.on('connection-close', () => {
       const next = addresses.indexOf(made.serverUrl) + 1;
       made.serverUrl = addresses[next % addresses.length]!;
     });
+    made.messageHandlers[messageAuth] = (_encoder, decoder) =>
+      readAuthMessage(decoder, doc, (_doc, reason) => refuse(reason));
+    made.on('closed', ({ reason }) => refuse(reason));
     made.on('sync', (isSynced) => {
       isConnected.value = isSynced;
     });
     made.on('status', ({ status }) => {
       if (status === 'disconnected') isConnected.value = false;
+      // The provider would wait without end for a node that answers nothing.
+      const { ws } = made;
+      setTimeout(() => ws?.readyState === WebSocket.CONNECTING && ws.close(), connectMsMax);
     });
+    made.connect();
   };
 
   const user: Person = { name: personName.value, color: colours[doc.clientID % colours.length]! };
@@ -65,6 +86,7 @@ export function openLivePage(id: string) {
   });
   shared.observe(() => {
     text.value = shared.toString();
+    if (!isReadOnly.value) refusal.value = undefined;
   });
   notes.observe(() => {
     clashes.value = [...notes].map(([key, { sides }]) => ({ key, sides }));
@@ -77,6 +99,8 @@ export function openLivePage(id: string) {
     clashes,
     people,
     isConnected,
+    refusal,
+    isReadOnly,
     awareness,
     /** Changes only what differs, so that the cursors of others stay where they are. */
     replace(next: string) {

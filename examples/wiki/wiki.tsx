@@ -167,10 +167,22 @@ function OpenPage({ name }: { readonly name: string }) {
           ))}
         </fieldset>
       </header>
-      {view.value === 'edit' && page?.isConnected.value === false && (
+      {view.value === 'edit' && page?.isConnected.value === false && !page.isReadOnly.value && (
         <p class="notice" role="status">
           {words().offline}
         </p>
+      )}
+      {page?.refusal.value !== undefined && (
+        <section class="notice" role="alert">
+          <p>
+            {words().refused} {page.refusal.value}
+          </p>
+          {page.isReadOnly.value && (
+            <button type="button" onClick={() => location.reload()}>
+              {words().reopen}
+            </button>
+          )}
+        </section>
       )}
       {page?.clashes.value.map((clash) => (
         <ClashNote key={clash.key} clash={clash} onSettled={() => page.forget(clash)} />

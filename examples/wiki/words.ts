@@ -25,7 +25,9 @@ export const words = dictionary({
     beginning: 'the empty page',
     clash: 'Two people changed the same lines at the same time. The text has the words of both:',
     settled: 'I have corrected the text',
+    reopen: 'Show the stored page',
     restore: 'Restore this version',
+    refused: 'Your change is not stored:',
     offline: 'No node answers at the moment. Your text is kept in this tab until one does.',
   },
   ko: {
@@ -52,7 +54,9 @@ export const words = dictionary({
     beginning: '빈 문서',
     clash: '두 사람이 같은 줄을 동시에 고쳤습니다. 본문에는 두 사람의 글이 모두 있습니다:',
     settled: '본문을 바로잡았습니다',
+    reopen: '저장된 문서 보기',
     restore: '이 버전으로 되돌리기',
+    refused: '변경 내용이 저장되지 않았습니다:',
     offline: '지금은 응답하는 노드가 없습니다. 연결될 때까지 내용은 이 탭에 보관됩니다.',
   },
 });

@@ -248,6 +248,34 @@ test('two people at two nodes type into one page while a node is killed, and res
   await Promise.all([anna.context.close(), bruno.context.close()]);
 }, 120_000);
 
+test('a page with line ends of Windows takes words at its end, until the person may only read', async () => {
+  const node = await harness.startNode({ flags: ['--cors-origins', 'loopback'] });
+  const put = (path: string, body: object) =>
+    fetch(`${node.url}/wiki${path}`, { method: 'PUT', body: JSON.stringify(body) });
+  await put('?strategy=multi-leader&resolver=text', {});
+  await put('/page~Home', { text: 'one\r\ntwo\r\nthree' });
+  const page = await browser.newPage({ locale: 'en-US' });
+  page.setDefaultTimeout(patienceMs);
+  await page.goto(`${await serve([node])}/wiki/`);
+  const text = page.getByRole('textbox', { name: 'Text of the page' });
+  const type = async (key: string) => {
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await text.getByText('three').waitFor();
+    await text.press('Control+End');
+    await text.pressSequentially(key);
+  };
+  await type('!');
+  const stored = async () => (await fetch(`${node.url}/wiki/page~Home`)).json();
+  await expect.poll(stored).toMatchObject({ text: 'one\ntwo\nthree!' });
+
+  await put('/_design/rules', { validate_doc_update: "function () { throw { forbidden: 'Only read.' }; }" });
+  await page.reload();
+  await type('?');
+  await page.getByRole('alert').getByText('Your change is not stored: Only read.').waitFor();
+  await expect.poll(() => text.getAttribute('aria-readonly')).toBe('true');
+  await page.close();
+}, 60_000);
+
 test('a node that has users asks for a name and a password, and then the memos arrive', async () => {
   const node = await harness.startNode({ flags: ['--cors-origins', 'loopback', '--admin', 'anna:secret'] });
   const page = await browser.newPage({ locale: 'ko-KR' });
