@@ -135,7 +135,8 @@ describe('nodes that settle texts', () => {
       fc.asyncProperty(story, async (steps) => {
         const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
         for (const node of nodes) await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
-        const words = ['begun'];
+        for (const node of nodes) await node.edit([edit('plan', { text: 'begun alike' }, root.revision)]);
+        const words = ['begun', 'alike'];
         for (const [at, step] of steps.entries()) {
           if (Array.isArray(step)) {
             await exchange(nodes, step);

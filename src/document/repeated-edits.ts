@@ -22,12 +22,8 @@ export function removeRepeatedEdits(
     const ofOne = shown.filter((piece) => !isKnownIn(other, piece));
     const ofOther = shown.filter((piece) => !isKnownIn(one, piece));
     if (ofOne.length === 0 || ofOther.length === 0 || shown.some((piece) => piece.text === '')) return [];
-    const [before, first, second] = [base, one, other].map((state) =>
-      lettersOf(stretch.filter((piece) => isShownIn(state, piece))),
-    );
-    if (first === second && lettersOf(ofOne) === lettersOf(ofOther)) return later(ofOne, ofOther);
-    if (first === before) return ofOne;
-    return second === before ? ofOther : twins(stretch, [ofOne, ofOther]);
+    if (isTakenBack(stretch, base, [one, other])) return ofOne;
+    return isTakenBack(stretch, base, [other, one]) ? ofOther : twins(stretch, [ofOne, ofOther]);
   });
   removePlaces(text, surplus);
 }
@@ -40,6 +36,23 @@ function changedStretches(pieces: readonly Piece[], base: Snapshot): readonly (r
     else stretches.at(-1)!.push(piece);
   }
   return stretches;
+}
+
+/** Whether the first side has written the words of the base anew, while the second one has replaced them. */
+function isTakenBack(
+  stretch: readonly Piece[],
+  base: Snapshot,
+  [one, other]: readonly [Snapshot, Snapshot],
+): boolean {
+  const shownIn = (state: Snapshot) => stretch.filter((piece) => isShownIn(state, piece));
+  const lettersIn = (state: Snapshot) =>
+    shownIn(state)
+      .map(({ text }) => text)
+      .join('');
+  const before = lettersIn(base);
+  const isReplaced =
+    !lettersIn(other).includes(before) && !shownIn(other).some((piece) => isKnownIn(base, piece));
+  return isReplaced && lettersIn(one) === before;
 }
 
 /** One of each two pieces that have the same words, and were written between the same characters. */
@@ -55,15 +68,8 @@ function twins(stretch: readonly Piece[], sides: readonly (readonly Piece[])[]):
   return ofOther.flatMap((piece) => {
     const twin = byKey.get(keyOf(piece));
     byKey.delete(keyOf(piece));
-    return twin === undefined ? [] : later([twin], [piece]);
+    if (twin === undefined) return [];
+    // The order in the text is the same on all nodes, so no node deletes the first of several twins.
+    return twin.place > piece.place ? twin : piece;
   });
-}
-
-/** The order in the text is the same on all nodes, so no node deletes the first of several equal edits. */
-function later(one: readonly Piece[], other: readonly Piece[]): readonly Piece[] {
-  return one[0]!.place > other[0]!.place ? one : other;
-}
-
-function lettersOf(pieces: readonly Piece[]): string {
-  return pieces.map(({ text }) => text).join('');
 }
