@@ -2,6 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import type { SecurityObject } from '../database/model.ts';
 import { defaultSettings } from '../database/settings.ts';
 import type { BackupLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
@@ -117,9 +118,24 @@ export class RestoringDatabase {
     }
   }
 
+  /** Takes the mark off that this restore has set, or one that was interrupted. */
+  async #letMembersIn(): Promise<void> {
+    const { ids, settings } = this.#options;
+    if (ids !== undefined || isDeepStrictEqual(settings.security, defaultSettings.security)) return;
+    const path = `${this.#path}/_security`;
+    const { tercet_restoring: isMarked, ...security } = await patiently(() =>
+      this.#node.json<SecurityObject>('GET', path, { timeoutMs: callMsMax }),
+    );
+    if (isMarked !== true) return;
+    await patiently(() =>
+      this.#node.json('PUT', path, { content: JSON.stringify(security), timeoutMs: callMsMax }),
+    );
+  }
+
   async end(): Promise<Restored> {
     await this.#finishLast();
     await this.#send();
+    await this.#letMembersIn();
     return { name: this.#options.name, fates: this.#fates, notes: this.#notes };
   }
 
@@ -346,7 +362,7 @@ interface Made {
 }
 
 /** Makes the database with its settings, unless it exists. */
-async function make(node: RunningNode, { name, settings }: RestoringOptions): Promise<Made> {
+async function make(node: RunningNode, { ids, name, settings }: RestoringOptions): Promise<Made> {
   const path = `/${encodeURIComponent(name)}`;
   const { replication = {}, revs_limit, purged_infos_limit, security = {} } = settings;
   const { owners: _, strategy, ...counts } = replication;
@@ -374,7 +390,11 @@ async function make(node: RunningNode, { name, settings }: RestoringOptions): Pr
     { at: '/_security', value: security, usual: defaultSettings.security },
   ].filter(({ usual, value }) => value !== undefined && !isDeepStrictEqual(value, usual));
   if (unusual.length > 0 && (isNew || (!name.startsWith('_') && (await isUntouched(node, path)))))
-    for (const { at, value } of unusual) await put(at, value);
+    for (const { at, value } of unusual)
+      await put(
+        at,
+        at === '/_security' && ids === undefined ? { ...security, tercet_restoring: true } : value,
+      );
   return { isNew, notes };
 }
 

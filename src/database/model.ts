@@ -366,4 +366,6 @@ export interface SecurityGroup {
 export interface SecurityObject {
   readonly admins: SecurityGroup;
   readonly members: SecurityGroup;
+  /** Set by `tercet restore` while the database has only a part of its documents. Only server admins may use it then. */
+  readonly tercet_restoring?: boolean;
 }

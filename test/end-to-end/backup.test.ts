@@ -188,6 +188,24 @@ test('into the old cluster: a deleted database is back, deleted documents when t
   expect((await photo.arrayBuffer()).byteLength).toBe(large.length);
 }, 120_000);
 
+test('members get no part of a database that is being restored', async () => {
+  const counts = new Set<unknown>();
+  let isRestored = false;
+  const restoring = tercet(source, 'restore', file, '--database', 'calendar', '--as', 'watched').finally(
+    () => {
+      isRestored = true;
+    },
+  );
+  for (let isLast = false; !isLast; ) {
+    isLast = isRestored;
+    const answer = await fetch(`${source.url}/watched`, { headers: authorization('kim:sesame') });
+    const { doc_count } = (await answer.json()) as { doc_count?: number };
+    if (answer.ok) counts.add(doc_count);
+  }
+  expect((await restoring).code).toBe(0);
+  expect([...counts]).toEqual([(await ask(source, 'GET', '/watched')).json.doc_count]);
+}, 60_000);
+
 test('a database of the backup can have another name', async () => {
   const { code, text } = await tercet(source, 'restore', file, '--database', 'carts', '--as', 'carts-then');
   expect([code, text]).toEqual([

@@ -11,6 +11,7 @@ import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import { metricsRole, userIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
+import { failure } from '../../errors.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { countingCookies, isBehindTls, requireLoopbackHost } from './browser-guard.ts';
@@ -88,6 +89,10 @@ export function requireDatabaseLevel(exchange: Exchange, database: Database, lev
   else if (documentHooks(exchange, database) === undefined) {
     access.requireDatabaseMember(principal, database.security());
   } else if (level === 'list') access.requireAdmin(principal);
+  if (database.security().tercet_restoring !== true) return;
+  const reason =
+    'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
+  throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }
 
 /**
