@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { openTestDatabases } from '../../database/test-database.ts';
+import { openTestDatabases, write } from '../../database/test-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { ReplicationRequest } from '../replication-request.ts';
 import { MovingIn } from './moving-in.ts';
@@ -15,6 +15,7 @@ test('documents of a deleted database do not move into a new one of its name', a
   });
   await databases.create('notes-local-1', { ...placed, replication: { ...kept, movesIntoIdentity: 'old' } });
   await databases.create('notes-local-2', { ...placed, replication: { ...kept, movesIntoIdentity: 'new' } });
+  for (const name of ['notes-local-1', 'notes-local-2']) await write(databases.get(name), 'own', {});
   const moved: unknown[] = [];
   const movingIn = new MovingIn({
     databases,

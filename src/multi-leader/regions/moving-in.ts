@@ -31,8 +31,8 @@ export interface MovingInContext {
 
 export class MovingIn {
   readonly #context: MovingInContext;
-  /** The job of each replica that is moving, or is being deleted after that. */
-  readonly #jobs = new Map<string, string>();
+  /** The replicas that are moving or being deleted, with their jobs. */
+  readonly #jobs = new Map<string, string | undefined>();
   /** For each replica that has not moved, when it is tried again. */
   readonly #retryAt = new Map<string, number>();
   #cancel: () => void = () => {};
@@ -70,13 +70,17 @@ export class MovingIn {
       const into = moving.targetOf(name);
       const isEarly = clock.monotonic() < (this.#retryAt.get(name) ?? 0);
       if (into === undefined || isEarly || this.#jobs.has(name)) continue;
+      const finish = (work: Promise<void>) =>
+        void work.finally(() => this.#jobs.delete(name)).catch(onDefect);
+      // A node that had an empty disk has one empty replica for each database.
+      if (databases.get(name).place === 0) {
+        this.#jobs.set(name, undefined);
+        finish(databases.delete(name));
+        continue;
+      }
       const request = moveOf(name, into);
       this.#jobs.set(name, scheduler.jobIdOf(request));
-      scheduler.add(request, { kind: 'request' }, (end) => {
-        this.#ended(name, into, end)
-          .finally(() => this.#jobs.delete(name))
-          .catch(onDefect);
-      });
+      scheduler.add(request, { kind: 'request' }, (end) => finish(this.#ended(name, into, end)));
     }
   }
 
