@@ -13,6 +13,8 @@ export interface Lack {
 export interface Wholeness {
   /** Why this node is being filled; undefined: it is whole. */
   lack(): Lack | undefined;
+  /** Whether {@link admit} would wait. */
+  holdsUp(database: string, use: Use): boolean;
   /**
    * Resolves when this node may answer for the database; undefined: at once. Another database may have the name by then, or none.
    * @throws TercetError `service_unavailable` with the reason, after the time that a request may wait for a leader

@@ -2,6 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises';
 import { type TestContext, test } from 'vitest';
+import { WebSocket } from 'ws';
 import { TercetError } from '../../src/errors.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
@@ -14,7 +15,9 @@ interface Member {
 }
 
 const documents = 300;
-const docs = Array.from({ length: documents }, (_, at) => ({ _id: `d${at}` }));
+/** Views and queries show all documents but this one. */
+const design = { _id: '_design/all', views: { ids: { map: 'function (doc) { emit(doc._id); }' } } };
+const docs = Array.from({ length: documents }, (_, at) => (at === 0 ? design : { _id: `d${at}` }));
 const timeoutMs = 90_000;
 
 async function openThree({ onTestFinished }: TestContext, regionOfAll?: string) {
@@ -78,6 +81,19 @@ async function firstEmbeddedCount({ node }: Member, name: string): Promise<numbe
   }
 }
 
+/** The number of documents that the node has when it first lets an editor in. */
+async function countAtFirstEditor({ node, url }: Member, name: string): Promise<number> {
+  for (;;) {
+    const socket = new WebSocket(`${url.replace('http', 'ws')}/${name}/_collaborate/d299`);
+    const error = await new Promise<Error | undefined>((resolve) =>
+      socket.on('open', resolve).on('error', resolve),
+    );
+    socket.terminate();
+    if (error === undefined) return node.databases.get(name).documentCount();
+    if (!error.message.includes('503')) throw error;
+  }
+}
+
 const keptAt = ({ node }: Member) => node.databases.names().filter((name) => name.includes('-local-'));
 
 test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
@@ -101,14 +117,17 @@ test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
     );
 
     await n2.open({ isEmptied: true });
-    expect((await call(n2.url, 'GET', '/readyz')).body.checks.data).toMatch(/^this node is being filled/);
+    const { checks } = (await (await n2.node.fetch('/readyz')).json()) as Reply['body'];
+    expect(checks.data).toMatch(/^this node is being filled/);
     await n2.node.databases.create('copy');
     const counts = Object.keys(strategies).flatMap((name) => [
       firstAnswer(n2, 'GET', `/${name}/_all_docs?consistency=eventual`).then(({ body }) => body.rows.length),
-      firstAnswer(n2, 'GET', `/${name}/_changes`).then(({ body }) => body.results.length),
+      firstAnswer(n2, 'GET', `/${name}/_changes?feed=longpoll`).then(({ body }) => body.results.length),
       firstAnswer(n2, 'POST', `/${name}/_find`, { selector: {}, limit: 999 }).then(
-        ({ body }) => body.docs.length,
+        ({ body }) => body.docs.length + 1,
       ),
+      firstAnswer(n2, 'GET', `/${name}/_design/all/_view/ids`).then(({ body }) => body.rows.length + 1),
+      countAtFirstEditor(n2, name),
       firstEmbeddedCount(n2, name),
     ]);
     const [names, again, written, copied, ...counted] = await Promise.all([
@@ -124,6 +143,13 @@ test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
     expect(n2.node.databases.get('copy').documentCount()).toBe(documents);
     await untilOk(n2, 'GET', '/readyz');
     await untilOk(n1, 'GET', '/inbox/first');
+    if (region === undefined) return;
+
+    for (const id of ['second', 'third']) {
+      await n2.open({ isEmptied: true });
+      expect((await firstAnswer(n2, 'PUT', `/inbox/${id}`, {})).status).toBe(201);
+      expect((await firstAnswer(n1, 'GET', `/inbox/${id}`)).status).toBe(200);
+    }
   },
 );
 
@@ -155,6 +181,7 @@ test.concurrent(
     await untilOk(n3, 'GET', '/untouched/just-after');
     expect(keptAt(n3).map((name) => name.split('-')[0])).toEqual(['carts', 'notes']);
     for (const name of keptAt(n3)) await ok(n3.url, 'GET', `/${name}/late`);
+    expect((await call(n1.url, 'GET', '/untouched/before')).status).toBe(404);
     expect([...keptAt(n1), ...keptAt(n2)]).toEqual([]);
   },
   timeoutMs,

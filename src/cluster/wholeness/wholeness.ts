@@ -64,8 +64,12 @@ export class NodeWholeness implements Wholeness {
     };
   }
 
+  holdsUp(database: string, use: Use): boolean {
+    return this.#hindrance(database, use) !== undefined;
+  }
+
   admit(database: string, use: Use): Promise<void> | undefined {
-    if (this.#hindrance(database, use) === undefined) return undefined;
+    if (!this.holdsUp(database, use)) return undefined;
     return this.#wait(() => this.#hindrance(database, use), database);
   }
 

@@ -47,15 +47,21 @@ export async function databasesInfo(exchange: Exchange): Promise<void> {
   if (answer === undefined) return;
   let separator = '[';
   for (const name of names) {
-    const row = databases.has(name)
-      ? { key: name, info: await databaseInfo(exchange, databases.get(name)) }
-      : { key: name, error: 'not_found' };
+    const row = { key: name, ...(await infoOrError(exchange, name)) };
     answer.text(`${separator}${JSON.stringify(row)}`);
     separator = ',\n';
     if (answer.isFull) await answer.flush();
   }
   answer.text(separator === '[' ? '[]\n' : ']\n');
   answer.end();
+}
+
+async function infoOrError(exchange: Exchange, name: string): Promise<object> {
+  const { databases, leaderless } = exchange.services;
+  if (!databases.has(name)) return { error: 'not_found' };
+  const place = leaderless?.place(name);
+  if (place?.isOwner === true && !place.isWhole) return { error: 'service_unavailable' };
+  return { info: await databaseInfo(exchange, databases.get(name)) };
 }
 
 async function wantedNames(exchange: Exchange): Promise<readonly string[]> {

@@ -140,16 +140,24 @@ export function readBarrier(
   exchange: Exchange,
   cluster: LeaderServices,
 ): ReturnType<LeaderServices['readBarrier']> {
-  const patienceMs = exchange.segments[1] === '_changes' ? feedPatienceMs(exchange.query) : undefined;
-  return patientReadBarrier(exchange, cluster, patienceMs);
+  return withFeedPatience(exchange, cluster, () => cluster.readBarrier());
 }
 
-async function patientReadBarrier(
+/** Makes one attempt, or for a live feed as many as its time allows; see {@link readBarrier}. */
+export function withFeedPatience<Result>(
   exchange: Exchange,
   cluster: LeaderServices,
-  patienceMs: number | undefined,
-): ReturnType<LeaderServices['readBarrier']> {
-  if (patienceMs === undefined) return cluster.readBarrier();
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  const patienceMs = exchange.segments[1] === '_changes' ? feedPatienceMs(exchange.query) : undefined;
+  return patienceMs === undefined ? attempt() : repeatForFeed(exchange, cluster, { attempt, patienceMs });
+}
+
+async function repeatForFeed<Result>(
+  exchange: Exchange,
+  cluster: LeaderServices,
+  { attempt, patienceMs }: { readonly attempt: () => Promise<Result>; readonly patienceMs: number },
+): Promise<Result> {
   const deadline = performance.now() + patienceMs;
   const { response, shared, signal } = exchange;
   // A node that is being stopped hands over soon; the feed then begins and ends.
@@ -158,7 +166,7 @@ async function patientReadBarrier(
   try {
     for (;;) {
       try {
-        return await cluster.readBarrier();
+        return await attempt();
       } catch (error) {
         const mayPass = error instanceof TercetError && error.code === 'service_unavailable';
         if (!mayPass || causeHere(exchange) !== undefined) throw error;

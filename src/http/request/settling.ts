@@ -17,7 +17,7 @@ import {
   noTerms,
   type Settled,
 } from '../exchange/exchange.ts';
-import { causeHere, goToLeader, readBarrier } from './at-leader.ts';
+import { causeHere, goToLeader, readBarrier, withFeedPatience } from './at-leader.ts';
 import { settleLeaderless } from './leaderless.ts';
 import { settleMultiLeader } from './multi-leader.ts';
 import { settleSingleLeader } from './single-leader.ts';
@@ -94,8 +94,7 @@ function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string)
   // If the log carries all writes of the database, this is a write like any other.
   if (!isLogged(replication) && changesCatalog(exchange)) return goToLeader(exchange, cluster);
   const { region, wholeness } = exchange.services;
-  const admission = wholeness?.admit(name, useOf(exchange));
-  if (admission !== undefined) return admission.then(() => settle(exchange, cluster, name));
+  if (wholeness?.holdsUp(name, useOf(exchange)) === true) return settleOnceWhole(exchange, cluster, name);
   if (replication.region !== undefined && region !== undefined) {
     const access = accessOf(exchange);
     // The last node of a region has writes that no other one has until they are copied.
@@ -104,6 +103,18 @@ function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string)
     return settleSingleLeader(exchange, region.leadership, access);
   }
   return stepOf[replication.strategy](exchange, cluster, accessOf(exchange));
+}
+
+/** Another database may have the name after the wait, so the request is settled from the start. */
+async function settleOnceWhole(exchange: Exchange, cluster: ClusterServices, name: string): Promise<Settled> {
+  const { services, shared } = exchange;
+  await withFeedPatience(exchange, cluster, async () => {
+    // A node that is being stopped will not become whole. This error also ends the patience of a feed.
+    if (shared.connections.isLeaving)
+      throw failure('still_filling', 'This node is being stopped: ask another one.');
+    await services.wholeness?.admit(name, useOf(exchange));
+  });
+  return settle(exchange, cluster, name);
 }
 
 function useOf(exchange: Exchange): Use {
