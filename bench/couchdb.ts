@@ -54,6 +54,8 @@ os_process_timeout = 600000
 [chttpd]
 port = ${port}
 bind_address = 127.0.0.1
+; By default it serves only 2,048 connections.
+server_options = [{max, 12000}]
 [fabric]
 request_timeout = 3600000
 [admins]

@@ -15,6 +15,7 @@ import { liveEditing } from './parts/live-editing.ts';
 import { million } from './parts/million.ts';
 import { multiLeader } from './parts/multi-leader.ts';
 import type { Part, PartContext } from './parts/part.ts';
+import { people } from './parts/people.ts';
 import { queries } from './parts/queries.ts';
 import { regions } from './parts/regions.ts';
 import { replicate } from './parts/replicate.ts';
@@ -45,6 +46,7 @@ const parts: readonly Part[] = [
   singleLeader,
   leaderless,
   liveEditing,
+  people,
 ];
 
 function findSystems(settings: Settings, problem: (text: string) => void): System[] {

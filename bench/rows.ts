@@ -1,6 +1,7 @@
 /** The lines of the table: what each is called, its unit, what was aimed for. Values come from the parts. */
 
 import { type ClusterPeer, type ClusterRowId, clusterRows, peerTitles } from './cluster-rows.ts';
+import { peopleRows } from './people-rows.ts';
 import { type QueryRowId, queryRows } from './query-rows.ts';
 import { type QuorumRowId, quorumRows } from './quorum-rows.ts';
 import { type RegionRowId, regionRows } from './region-rows.ts';
@@ -102,6 +103,7 @@ const rowDefinitions = {
     unit: 'kilobytes',
     ...{ beside: 'hocuspocus', target: times(1) },
   },
+  ...peopleRows,
 } as const satisfies Record<string, RowDefinition>;
 
 export type RowId = keyof typeof rowDefinitions | ClusterRowId | QuorumRowId | QueryRowId | RegionRowId;
@@ -185,7 +187,7 @@ export function makeRow(id: RowId, samples: readonly Sample[], fullSize: boolean
     summarize(samples.filter((sample) => sample.row === id && sample.system === system));
   const tercet = of('tercet');
   const peer = of(definition.beside ?? 'pouchdb-server');
-  const quotient = tercet && peer ? tercet.median / peer.median : undefined;
+  const quotient = tercet && peer && tercet.median !== 0 ? tercet.median / peer.median : undefined;
   const ratio = quotient === undefined || isRate(definition.unit) ? quotient : 1 / quotient;
   const row: Row = {
     id,

@@ -21,6 +21,13 @@ export interface Settings {
   readonly groupWarmUpSeconds: number;
   /** Kept for a node that is away. */
   readonly hints: number;
+  /** Each has a database. */
+  readonly people: number;
+  readonly peopleStrategy: string;
+  /** Each waits for the changes of one person. */
+  readonly devices: number;
+  /** How long nodes rest, and how long they are then watched. */
+  readonly idleSeconds: number;
   /** Everything had the size that the targets were set for. */
   readonly fullSize: boolean;
   /** Every part and every system. */
@@ -45,6 +52,9 @@ const full = {
   groupDocuments: 10_000,
   groupWarmUpSeconds: 30,
   hints: 100_000,
+  people: 10_000,
+  devices: 9_000,
+  idleSeconds: 12,
   fullSize: true,
 };
 
@@ -61,6 +71,9 @@ const quick: typeof full = {
   groupDocuments: 2_000,
   groupWarmUpSeconds: 1,
   hints: 2_000,
+  people: 300,
+  devices: 270,
+  idleSeconds: 0.5,
   fullSize: false,
 };
 
@@ -69,6 +82,7 @@ export const usage = `npm run bench -- [options]
   --only a,b         only these parts
   --systems a,b      only these of tercet, pouchdb-server, couchdb, etcd-http, etcd-grpc, redis, postgres
   --rounds N         rounds per measurement; the median counts
+  --strategy NAME    of the databases in the part people: multi-leader (default), region, single-leader, leaderless
   --data DIR         where to make data directories (default: the temporary directory)
   --profile DIR      leave CPU profiles of Tercet there, and say what took the time
   --no-results       print only, write no file
@@ -83,6 +97,7 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
       only: { type: 'string' },
       systems: { type: 'string' },
       rounds: { type: 'string' },
+      strategy: { type: 'string' },
       data: { type: 'string' },
       profile: { type: 'string' },
       'no-results': { type: 'boolean', default: false },
@@ -100,6 +115,12 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
     isComplete: values.only === undefined && values.systems === undefined,
     parts: choose('--only', values.only, partNames),
     systems: choose('--systems', values.systems, ['tercet', 'pouchdb-server', 'couchdb', ...clusterPeers]),
+    peopleStrategy: choose('--strategy', values.strategy, [
+      'multi-leader',
+      'region',
+      'single-leader',
+      'leaderless',
+    ])[0]!,
     directory: values.data,
     writeResults: !values['no-results'] && values.profile === undefined,
     profileDirectory: values.profile,

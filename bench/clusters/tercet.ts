@@ -85,7 +85,7 @@ function serveFlags({ name, port, region }: Member, members: readonly Member[], 
 }
 
 /** The leader of the region, once all nodes are voters of it. */
-async function regionLeader(members: readonly Member[]): Promise<Member | undefined> {
+export async function regionLeader(members: readonly Member[]): Promise<Member | undefined> {
   const { region } = (await requestJson(`${members.at(-1)?.url}/_cluster`)) as {
     region: { leader: string | null; nodes: readonly { kind: string }[] } | null;
   };
