@@ -202,6 +202,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   parts.add(
     await openReplicas(leaderless, {
       ...base,
+      cluster,
       peers: peerNames,
       onCaughtUp: (...told) => void roamingClients.tellCaughtUp(...told).catch(onDefect),
     }),
