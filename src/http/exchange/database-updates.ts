@@ -6,8 +6,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Databases } from '../../database/databases.ts';
 
-/** Deleted databases stay in the log too, so it needs a limit of its own. */
-const databasesMax = 100_000;
+/** Deleted databases stay in the log too, so they need a limit of their own. */
+const deletedMax = 100_000;
 
 export interface DatabaseUpdate {
   readonly name: string;
@@ -17,8 +17,10 @@ export interface DatabaseUpdate {
 
 export class DatabaseUpdates {
   readonly #process = randomUUID().replaceAll('-', '').slice(0, 12);
-  /** In order of their numbers: an update moves its database to the end. */
   readonly #latest = new Map<string, DatabaseUpdate>();
+  /** In the order of their numbers. Updates that later ones have replaced stay until the list is long enough to be tidied. */
+  #ordered: DatabaseUpdate[] = [];
+  #tidiedLength = 0;
   readonly #listeners = new Set<() => void>();
   readonly #stop: () => void;
   #last = 0;
@@ -46,7 +48,8 @@ export class DatabaseUpdates {
    */
   after(since: string): DatabaseUpdate[] {
     const from = this.numberOf(since);
-    return [...this.#latest.values()].filter((update) => update.number > from);
+    const start = this.#ordered.findLastIndex((update) => update.number <= from) + 1;
+    return this.#ordered.slice(start).filter((update) => this.#latest.get(update.name) === update);
   }
 
   numberOf(since: string): number {
@@ -71,13 +74,17 @@ export class DatabaseUpdates {
 
   #record(name: string, kind: DatabaseUpdate['kind']): void {
     this.#last += 1;
-    this.#latest.delete(name);
-    this.#latest.set(name, { name, kind, number: this.#last });
-    if (this.#latest.size > databasesMax) {
-      const oldest = this.#latest.keys().next();
-      if (!oldest.done) this.#latest.delete(oldest.value);
-    }
+    const update = { name, kind, number: this.#last };
+    this.#latest.set(name, update);
+    if (this.#ordered.push(update) > 2 * this.#tidiedLength + 100) this.#tidy();
     for (const listener of [...this.#listeners]) listener();
+  }
+
+  #tidy(): void {
+    const deleted = this.after('0').filter(({ kind }) => kind === 'deleted');
+    for (const { name } of deleted.slice(0, -deletedMax)) this.#latest.delete(name);
+    this.#ordered = this.after('0');
+    this.#tidiedLength = this.#ordered.length;
   }
 
   #sequence(number: number): string {
