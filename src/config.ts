@@ -30,6 +30,8 @@ export const limits = {
   attachmentBytesMax: 1_073_741_824,
   documentIdBytesMax: 7_168,
   databaseNameLengthMax: 238,
+  /** The databases of a cluster, without system databases such as `_users`. */
+  databasesMax: 100_000,
   attachmentNameBytesMax: 1_024,
   jsonDepthMax: 256,
   connectionsMax: 10_000,
@@ -66,6 +68,7 @@ export const adjustableLimits = [
   'answerMemoryBytesMax',
   'answerTimeMsMax',
   'attachmentBytesMax',
+  'databasesMax',
   'jsonDepthMax',
   'connectionsMax',
   'headerBytesMax',

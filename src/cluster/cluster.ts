@@ -5,7 +5,7 @@
  * strategies.
  */
 
-import type { LeaderChoice } from '../config.ts';
+import { type LeaderChoice, limits } from '../config.ts';
 import type { Databases, RouteWrites } from '../database/databases.ts';
 import { checkName } from '../database/databases.ts';
 import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../database/model.ts';
@@ -43,6 +43,7 @@ import type {
 } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
 import type { Addresses } from './addresses.ts';
+import { DatabaseLimit } from './database-limit.ts';
 import { NodeAdministration } from './node-administration.ts';
 import { type PromotionWish, promoteHere } from './promotion.ts';
 
@@ -62,6 +63,8 @@ export interface ClusterContext {
   readonly peerHeaders: ClusterServices['peerHeaders'];
   /** Asks the node at that URL for its leader; see askForLeader. Absent: no node can be asked. */
   readonly askLeader?: (url: string) => Promise<string | null | undefined>;
+  /** Default: that of the limits. */
+  readonly databasesMax?: number;
   /** Chooses the N nodes that will hold a new leaderless database. */
   readonly placeOwners: PlaceOwners;
 }
@@ -73,6 +76,7 @@ export class Cluster implements ClusterServices {
   readonly log: CommandLog;
   readonly nodes: ClusterNodes;
   readonly #context: ClusterContext;
+  readonly #limit: DatabaseLimit;
   readonly #drops = new IdLocks();
   #announceDrop: ((identity: string) => Promise<void>) | undefined;
   readonly #leadership: Leadership;
@@ -81,6 +85,7 @@ export class Cluster implements ClusterServices {
 
   constructor(replicated: UsedLog, context: ClusterContext) {
     this.#context = context;
+    this.#limit = new DatabaseLimit(context.databases, context.databasesMax ?? limits.databasesMax);
     this.#replicated = replicated;
     this.#databases = context.databases;
     this.#leadership = replicated.leadership;
@@ -196,7 +201,7 @@ export class Cluster implements ClusterServices {
     const isAdopted = isPulled(replication) && !this.isInCatalog(name);
     if (this.#databases.has(name) && !isAdopted) throw failure('file_exists');
     mustBeConfirmable(replication, undefined, this.#group.status().members);
-    await this.#create(name, replication);
+    await this.#limit.admit(name, () => this.#create(name, replication));
   }
 
   /** Creates a database of the group. A database of this node alone that has the same name is renamed. */

@@ -14,6 +14,7 @@ export function clusterRules(settings: NodeSettings, { addresses, peerHeaders, t
   return {
     leaderChoice,
     readLease,
+    databasesMax: settings.limits.databasesMax,
     hasSecret: secret !== undefined,
     // A node that joins a cluster founds no group, and has learned from that cluster which nodes there are.
     mayFound: join === undefined,

@@ -1,0 +1,45 @@
+/**
+ * Keeps the number of a cluster's databases within its limit, because every node has each of them in memory. Only the leader
+ * checks it: a node opens whatever its disk or the log has.
+ */
+
+import { type Databases, isSystemDatabase } from '../database/databases.ts';
+import { failure } from '../errors.ts';
+
+export class DatabaseLimit {
+  readonly #databasesMax: number;
+  readonly #existing = new Set<string>();
+  /** A name stands here once for each request that is creating it. */
+  readonly #coming: string[] = [];
+
+  constructor(databases: Pick<Databases, 'follow' | 'replication'>, databasesMax: number) {
+    this.#databasesMax = databasesMax;
+    databases.follow((name) => {
+      if (databases.replication(name).reference === undefined || isSystemDatabase(name))
+        this.#existing.delete(name);
+      else this.#existing.add(name);
+    });
+  }
+
+  /** Runs a creation if there is room for it beside those that are under way. @throws TercetError `forbidden` */
+  async admit(name: string, create: () => Promise<void>): Promise<void> {
+    if (!isSystemDatabase(name) && !this.#hasRoomFor(name)) {
+      throw failure(
+        'forbidden',
+        `The cluster has reached its limit of ${this.#databasesMax} databases (databasesMax). Delete a database, or use a further cluster.`,
+      );
+    }
+    this.#coming.push(name);
+    try {
+      await create();
+    } finally {
+      this.#coming.splice(this.#coming.indexOf(name), 1);
+    }
+  }
+
+  #hasRoomFor(name: string): boolean {
+    const room = this.#databasesMax - this.#existing.size;
+    if (this.#coming.length < room) return true;
+    return new Set([name, ...this.#coming].filter((one) => !this.#existing.has(one))).size <= room;
+  }
+}
