@@ -153,11 +153,13 @@ describe('A reduce function that cannot be stopped', () => {
 });
 
 describe('An index that no design document names', () => {
-  it('is removed after a day', async () => {
+  it('is removed after a day, and then its unused database is left alone', async () => {
     let nowMs = 1_000_000;
     const used: IndexDefinition[] = [byYear];
     const clock = { ...systemClock, now: () => nowMs };
-    const { database, indexes } = await begin({ clock, usedIn: async () => used });
+    const usedIn = vi.fn(async () => used);
+    const { database, indexes } = await begin({ clock, usedIn });
+    const changeDesigns = () => write(database, `_design/${nowMs}`, {});
     await write(database, 'a', { year: 1 });
     await indexes.open(database, byYear, 'true');
     const rowsAfter = async (hours: number) => {
@@ -167,13 +169,19 @@ describe('An index that no design document names', () => {
     };
     expect(await rowsAfter(48)).toBe(1);
     used.pop();
+    await changeDesigns();
     expect(await rowsAfter(1)).toBe(1);
     expect(await rowsAfter(23)).toBe(1);
     used.push(byYear);
+    await changeDesigns();
     expect(await rowsAfter(1)).toBe(1);
     used.pop();
+    await changeDesigns();
     expect(await rowsAfter(1)).toBe(1);
     expect(await rowsAfter(24)).toBe(0);
+    usedIn.mockClear();
+    await rowsAfter(48);
+    expect(usedIn).not.toHaveBeenCalled();
   }, 60_000);
 
   it('is removed when its database is gone', async () => {

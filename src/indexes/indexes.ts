@@ -29,6 +29,7 @@ import type {
   ReducedGroup,
 } from '../services/indexes.ts';
 import { DesignUpdates } from './design-updates.ts';
+import { DueCleanups } from './due-cleanups.ts';
 import {
   type ChangedDocument,
   type IndexedDatabase,
@@ -104,6 +105,7 @@ export class NodeIndexes implements Indexes {
   readonly #designs = new DesignUpdates((database, definition) =>
     this.#openOne(database, definition, 'true'),
   );
+  readonly #cleanups: DueCleanups;
   readonly #answerMsMax: number;
   #isClosed = false;
   #cancelLook: (() => void) | undefined;
@@ -114,6 +116,7 @@ export class NodeIndexes implements Indexes {
     const module = new URL('./index-thread', import.meta.url);
     this.#thread = new Thread({ module, data: { directory, limits }, heapMegabytesMax });
     this.#answerMsMax = limits.timeMsMax + graceMs;
+    this.#cleanups = new DueCleanups(options.databases, unusedMsMax);
     this.#lookLater();
   }
 
@@ -127,24 +130,29 @@ export class NodeIndexes implements Indexes {
 
   /** Removes indexes of deleted databases, and those that no design document has named for a day. */
   async removeUnused(): Promise<void> {
-    const { databases, onDefect, usedIn } = this.#options;
+    const { clock, databases, onDefect, usedIn } = this.#options;
     // Without a thread no index is in use, and unused ones take only disk space.
     if (usedIn === undefined || !this.#thread.isRunning) return;
+    const nowMs = clock.now();
+    const due = this.#cleanups.take(nowMs);
+    if (due.length === 0) return;
     try {
-      for (const name of databases.names()) {
+      for (const name of due) {
         if (!databases.has(name)) continue;
         const database = databases.get(name);
-        await this.#keep(database, await usedIn(database), unusedMsMax);
+        await this.#keep(database, await usedIn(database), { nowMs, unusedMsMax });
       }
       const numbers = databases.names().map((name) => databases.numberOf(name));
       await this.#ask({ kind: 'keepDatabases', numbers });
     } catch (error) {
+      for (const name of due) this.#cleanups.add(name);
       if (!this.#isClosed) onDefect?.(error);
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#cleanups.close();
     this.#cancelLook?.();
     await this.#thread.close();
   }
@@ -154,7 +162,7 @@ export class NodeIndexes implements Indexes {
   }
 
   async cleanUp(database: Database, definitions: readonly IndexDefinition[]): Promise<void> {
-    await this.#keep(database, definitions, 0);
+    await this.#keep(database, definitions, { nowMs: this.#options.clock.now(), unusedMsMax: 0 });
   }
 
   describe(
@@ -415,9 +423,8 @@ export class NodeIndexes implements Indexes {
   async #keep(
     database: Database,
     definitions: readonly IndexDefinition[],
-    unusedMsMax: number,
+    { nowMs, unusedMsMax }: { readonly nowMs: number; readonly unusedMsMax: number },
   ): Promise<void> {
-    const nowMs = this.#options.clock.now();
     const identity = this.#identityOf(database);
     await this.#again(() => this.#ask({ kind: 'keep', database: identity, definitions, nowMs, unusedMsMax }));
   }
