@@ -52,14 +52,13 @@ const remainingMax = 500;
 const roundsMax = 8;
 
 /** Records of these kinds are sent in full, even if only the documents that changed are sent. */
-const alwaysSent = [
-  keyKinds.blob,
-  keyKinds.counters,
-  keyKinds.bucket,
-  keyKinds.local,
-  keyKinds.purge,
-  keyKinds.settings,
-] as const;
+const alwaysScanned = [keyKinds.blob, keyKinds.bucket, keyKinds.local, keyKinds.purge] as const;
+/** The kinds with one record, by scope. Reading one by its key costs a fraction of a scan. */
+const singleKinds = {
+  whole: [],
+  settings: [keyKinds.settings],
+  changes: [keyKinds.counters, keyKinds.settings],
+} as const;
 
 export interface StateSourceContext {
   readonly store: Store;
@@ -178,15 +177,25 @@ export class StateSource {
   /** All scans begin here, in one turn of the event loop. */
   #begin(databases: readonly OfferedDatabase[], changes: ReadonlyMap<number, ChangesSince>): Session {
     const { settings } = this.#context;
+    const singles = databases.flatMap((database) => this.#singlesOf(database));
     const parts = databases.flatMap((database) => this.#scansOf(database));
     this.#lastSession += 1;
     return {
       number: this.#lastSession,
       parts,
-      pieces: inPieces(recordsOf([...changes.values()], parts), settings.pieceBytes),
+      pieces: inPieces(recordsOf([...changes.values()], singles, parts), settings.pieceBytes),
       next: 0,
       cancelTimer: () => {},
     };
+  }
+
+  #singlesOf({ reference, name, scope }: OfferedDatabase): StateRecord[] {
+    const { keys } = this.#onDisk(reference, name);
+    return singleKinds[scope].flatMap((kind) => {
+      const key = keys.single(kind);
+      const value = this.#context.store.get(key);
+      return value === undefined ? [] : [{ reference, suffix: suffixOf(key), value }];
+    });
   }
 
   #scansOf({ reference, name, scope }: OfferedDatabase): Part[] {
@@ -198,10 +207,10 @@ export class StateSource {
     });
     if (scope === 'whole') return [begin(databaseRange(number), false)];
     const keys = new DatabaseKeys(number);
-    if (scope === 'settings') return [begin(keys.range(keyKinds.settings), false)];
+    if (scope === 'settings') return [];
     return [
       begin(keys.range(keyKinds.chunk), true),
-      ...alwaysSent.map((kind) => begin(keys.range(kind), false)),
+      ...alwaysScanned.map((kind) => begin(keys.range(kind), false)),
     ];
   }
 
@@ -266,9 +275,11 @@ export class StateSource {
 
 async function* recordsOf(
   changes: readonly ChangesSince[],
+  singles: readonly StateRecord[],
   parts: readonly Part[],
 ): AsyncGenerator<StateRecord> {
   for (const since of changes) yield* since.records();
+  yield* singles;
   for (const { reference, scan } of parts) {
     for (let chunk = await scan.next(); chunk.done !== true; chunk = await scan.next()) {
       for (const { key, value } of chunk.value) yield { reference, suffix: suffixOf(key), value };
