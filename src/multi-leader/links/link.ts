@@ -76,7 +76,10 @@ export class Link {
     const request = this.requestFor(replica.name);
     const progress = this.#stream.progress(identity);
     return {
-      id: scheduler.jobIdOf(request),
+      // The id costs a digest, and metrics do not need it.
+      get id() {
+        return scheduler.jobIdOf(request);
+      },
       request,
       origin: { kind: 'peer', name: this.name },
       addedAt: this.#startedAt,

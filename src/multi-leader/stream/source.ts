@@ -173,11 +173,6 @@ export class StreamSource implements Part {
 async function lastChanges(replica: Database, wish: BatchWish): Promise<ReadBatch | undefined> {
   const count = replica.place - wish.after;
   if (count <= 0 || count > carriedRowsMax || wish.bytesMax <= 0) return undefined;
-  try {
-    return await readBatch(replica, wish);
-  } catch (error) {
-    // The reader asks for this batch by itself, and then gets the error for this database alone.
-    if (error instanceof TercetError) return undefined;
-    throw error;
-  }
+  // A fault of one database must not end the news of all. The reader asks for the batch by itself, and then gets the error.
+  return readBatch(replica, wish).catch(() => undefined);
 }

@@ -219,6 +219,22 @@ test('documents that the disk of the source damaged are passed over, and the che
   expect(from.readThrough(to.currentSequence())).toBeUndefined();
 });
 
+test('a database whose feed cannot be read shows the error, and stops no other one', async () => {
+  const [[broken], [notes]] = await Promise.all([createBoth('broken'), createBoth('notes')]);
+  startStream();
+  await until(() => expect(stream?.progress('notes').pending).toBe(0));
+  const defect = new Error('a defect');
+  const feed = vi.spyOn(broken, 'changes').mockImplementation(() => {
+    throw defect;
+  });
+  for (const database of [broken, notes]) await write(database, 'a', {});
+  await untilSaved('notes');
+  expect(stream?.progress('broken')).toMatchObject({ pending: 1, error: expect.any(String) });
+  feed.mockRestore();
+  await untilSaved('broken');
+  expect(new Set(defects.splice(0))).toEqual(new Set([defect]));
+});
+
 test('changes arrive that got the places of those which the disk of the source forgot', async () => {
   const [from, to] = await createBoth('notes');
   await write(from, 'kept', {});
