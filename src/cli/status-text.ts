@@ -94,7 +94,7 @@ function silencesOf(seen: readonly SeenNode[]): readonly string[] {
 
 function fillingOf(seen: readonly SeenNode[]): readonly string[] {
   return seen.flatMap(({ cluster, name }) =>
-    cluster?.filling ? [`${name} is being filled: ${cluster.filling}`] : [],
+    cluster?.filling ? [`${cluster.filling.replace(/^this node/, name)}.`] : [],
   );
 }
 
