@@ -30,5 +30,5 @@ answerQuestions<IndexQuestion>(async (question, giveSign) => {
 function told(error: unknown): ToldError {
   if (error instanceof TercetError) return { code: error.code, reason: error.reason };
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return { code: 'internal_server_error', reason, isClosed: error instanceof IndexClosed };
+  return { code: 'defect', reason, isClosed: error instanceof IndexClosed };
 }

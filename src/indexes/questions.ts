@@ -128,7 +128,8 @@ export interface Page<Item> {
 
 /** The form in which an error leaves the thread. */
 export interface ToldError {
-  readonly code: ErrorCode;
+  /** The reason of a `defect` is its stack, which is for the log and not for clients. */
+  readonly code: ErrorCode | 'defect';
   readonly reason: string;
   /** The thread does not have the index open: open it and ask again. */
   readonly isClosed?: boolean;

@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -15,4 +15,20 @@ test('a reader that is still at work when its node has stopped gets an operating
   await reader.next();
   await node.close();
   await expect(reader.next()).rejects.toMatchObject({ code: 'service_unavailable' });
+});
+
+test('a client reads no path of the server when the files of indexes cannot be read', async () => {
+  const dataDirectory = await mkdtemp(join(tmpdir(), 'tercet-indexes-'));
+  onTestFinished(() => rm(dataDirectory, { recursive: true }));
+  const node = await openNode({ dataDirectory, listen: '0', logLevel: 'silent' });
+  onTestFinished(() => node.close());
+  await mkdir(join(dataDirectory, 'indexes'), { recursive: true });
+  await symlink('nowhere', join(dataDirectory, 'indexes', '000001.log'));
+  const database = await node.databases.create('notes');
+  await database.edit([edit('_design/app', { views: { all: { map: 'function () {}' } } })]);
+  const answer = await fetch(`${node.url}/notes/_design/app/_view/all`);
+  expect(await answer.json()).toEqual({
+    error: 'internal_server_error',
+    reason: 'An internal error occurred.',
+  });
 });
