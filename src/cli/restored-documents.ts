@@ -107,10 +107,12 @@ export async function judge(
   const difference = await node.json<Readonly<Record<string, { readonly missing: readonly string[] }>>>(
     ...(['POST', `${path}/_revs_diff`, { ...options, body: Object.fromEntries(asked) }] as const),
   );
+  // An id such as `constructor` would find a member of every object.
+  const lacking = new Map(Object.entries(difference));
   const winners = await winnersOf(node, path, [...asked.keys()]);
   return documents.map((document) => {
     const winner = winners.get(document.id);
-    const isMissing = difference[document.id]?.missing.includes(document.revision) === true;
+    const isMissing = lacking.get(document.id)?.missing.includes(document.revision) === true;
     return { fate: fateOf(document, winner, isMissing), present: winner?.revision };
   });
 }

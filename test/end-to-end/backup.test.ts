@@ -72,7 +72,10 @@ beforeAll(async () => {
     members: { names: ['kim'], roles: [] },
   });
   await ask(source, 'PUT', '/calendar/_revs_limit', 50);
-  const docs = Array.from({ length: documents }, (_, at) => ({ _id: `d${at}`, at }));
+  const docs = Array.from({ length: documents }, (_, at) => ({
+    _id: at === 0 ? 'constructor' : `d${at}`,
+    at,
+  }));
   for (const name of ['ledger', 'calendar', 'carts'])
     await ask(source, 'POST', `/${name}/_bulk_docs`, { docs });
   // A conflict, a deletion, a number that JavaScript would change, a local document, and contents small, large and empty.
