@@ -1,5 +1,5 @@
 /**
- * Every limit of docs/options.md and docs/queries.md can be reached with default settings. Requests go to a node that leads neither
+ * The limits of requests in docs/options.md and docs/queries.md are reached with default settings. Requests go to a node that leads neither
  * the cluster nor its region, and their data has to arrive on all nodes.
  *
  * The large sizes and long times take minutes. They run with `TERCET_LARGE=yes`, which needs `ulimit -n 20000`.
@@ -213,6 +213,11 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
     const database = await newDatabase(strategy);
     const start = 50_000;
     await ask('PUT', `${database}/_revs_limit`, limits.revisionsLimitMax);
+    // The setting goes through the log of the cluster, and may reach the leader of a region after its answer.
+    for (const node of nodes)
+      await expect
+        .poll(() => ask('GET', `${database}/_revs_limit`, undefined, { node }))
+        .toBe(limits.revisionsLimitMax);
     const ids = Array.from({ length: start }, (_, at) => at.toString(16).padStart(32, '0'));
     await ask('POST', `${database}/_bulk_docs`, {
       new_edits: false,
