@@ -188,11 +188,11 @@ test.concurrent(
 );
 
 test.concurrent(
-  'a node that enters a region shows its own documents all the time',
+  'a node that enters a region shows its own documents all the time, and takes no write by itself',
   async (context) => {
     const { expect } = context;
     const [n1, n2, n3] = await openThree(context, 'seoul');
-    await ok(n1.url, 'PUT', '/notes?strategy=multi-leader');
+    for (const name of ['inbox', 'notes']) await ok(n1.url, 'PUT', `/${name}?strategy=multi-leader`);
     await untilVoters(3, n1);
     await n3.open({ region: 'oregon' });
     await untilOk(n3, 'GET', '/notes');
@@ -204,12 +204,17 @@ test.concurrent(
     await untilOk(n1, 'GET', '/notes');
 
     await n3.open();
+    const writing = firstAnswer(n3, 'PUT', '/inbox/first', {}).then(({ status }) => [
+      status,
+      n3.node.databases.replication('inbox').region,
+    ]);
     const counts = new Set<number>();
     while (n3.node.databases.replication('notes').region === undefined || keptAt(n3).length > 0) {
       counts.add(await firstEmbeddedCount(n3, 'notes'));
       counts.add((await firstAnswer(n3, 'GET', '/notes')).body.doc_count);
     }
     expect([...counts]).toEqual([documents]);
+    expect(await writing).toEqual([201, expect.any(String)]);
   },
   timeoutMs,
 );
