@@ -58,6 +58,25 @@ describe('links in the pages', () => {
   });
 });
 
+describe('ARCHITECTURE.md', () => {
+  const page = read('ARCHITECTURE.md');
+  const entries = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true });
+
+  it('has the folders of src/ on its map, and no others', () => {
+    const map = page.slice(page.indexOf('\nsrc/\n') + 5, page.indexOf('\ntest/'));
+    const folders = entries.filter((entry) => entry.isDirectory()).map(({ name }) => `${name}/`);
+    expect(map.match(/[a-z-]+\//g)?.sort()).toEqual(folders.sort());
+  });
+
+  it('names only files that exist', () => {
+    const paths = page.match(/(?<=`)[a-z/-]+(\.ts|\/)(?=`)/g) ?? [];
+    expect(paths).toContain('peers/messages.ts');
+    expect(paths.filter((path) => !['.', 'src'].some((from) => existsSync(join(root, from, path))))).toEqual(
+      [],
+    );
+  });
+});
+
 describe('docs/options.md', () => {
   const rows = rowsByName(read('docs/options.md'));
 
