@@ -52,6 +52,13 @@ interface Owned {
   readonly settings: LeaderlessSettings;
 }
 
+/** The facts that all databases of one look share. The status of the cluster costs too much to read it for each of them. */
+interface Look {
+  readonly members: readonly string[];
+  readonly voters: readonly string[];
+  readonly isHeard: () => Promise<boolean>;
+}
+
 export class OwnersUpkeep implements OwnersService {
   readonly #context: OwnersUpkeepContext;
   /** New voters that are to become owners, by database. */
@@ -125,10 +132,14 @@ export class OwnersUpkeep implements OwnersService {
     this.#due.clear();
     // One answer serves all databases, because it is asked for after their owners and settings were read.
     let heard: Promise<boolean> | undefined;
-    const isHeard = () => (heard ??= this.#context.isHeard());
+    const look: Look = {
+      members: cluster.status().members.map(({ name }) => name),
+      voters: this.#voters(),
+      isHeard: () => (heard ??= this.#context.isHeard()),
+    };
     await eachSideBySide(due, changedAtOnce, async (owned) => {
       if (this.#isClosed) return;
-      const outcome = await this.#look(owned, isHeard).catch((error: unknown) => this.#failed(owned, error));
+      const outcome = await this.#look(owned, look).catch((error: unknown) => this.#failed(owned, error));
       if (outcome === 'again') this.#due.add(owned.name);
     });
   }
@@ -145,18 +156,16 @@ export class OwnersUpkeep implements OwnersService {
   }
 
   /** Makes at most one change. */
-  async #look(owned: Owned, isHeard: () => Promise<boolean>): Promise<'settled' | 'again'> {
+  async #look(owned: Owned, { isHeard, members, voters }: Look): Promise<'settled' | 'again'> {
     const { cluster, leaderless } = this.#context;
     const { name, settings } = owned;
-    if (!this.#isCurrent(owned)) return 'again';
     const change = async (nodes: readonly string[], changed: LeaderlessSettings) => {
       if (!(await isHeard())) throw failure('service_unavailable', 'Not every node answers.');
       if (this.#isCurrent(owned)) await cluster.changeOwners(name, { nodes, settings: changed });
       return 'again' as const;
     };
     const owners = owned.owners.map(({ node }) => node);
-    const spare = this.#voters().filter((node) => !owners.includes(node));
-    const members = cluster.status().members.map((member) => member.name);
+    const spare = voters.filter((node) => !owners.includes(node));
     const staying = owners.filter((node) => members.includes(node));
     // If all owners are gone, no node could fill a new one, and a disk of theirs may still come back.
     if (staying.length === 0) return 'settled';
@@ -176,7 +185,8 @@ export class OwnersUpkeep implements OwnersService {
     }
     const newcomer = [...(this.#welcomed.get(name) ?? [])].find((node) => spare.includes(node));
     if (newcomer === undefined || settings.n >= replicasDefault) {
-      this.#welcomed.delete(name);
+      // A node may have been welcomed since the look began.
+      if (!this.#due.has(name)) this.#welcomed.delete(name);
       return 'settled';
     }
     const before = beforeOwnerMore(settings);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SideBySide } from './side-by-side.ts';
+import { eachSideBySide, SideBySide } from './side-by-side.ts';
 
 /** Pieces of work that end when the test says so. */
 function works() {
@@ -41,4 +41,12 @@ it('begins nothing after a failure, and tells of the first one when all have end
   const done = side.allDone();
   ends[0]?.();
   await expect(done).rejects.toThrow('first');
+});
+
+it('work for many items lets the event loop take turns, even if it never waits', async () => {
+  let done = 0;
+  const doneAtNextTurn = new Promise<number>((resolve) => setImmediate(() => resolve(done)));
+  await eachSideBySide(Array(5_000).keys(), 64, async () => done++);
+  expect(await doneAtNextTurn).toBeLessThan(500);
+  expect(done).toBe(5_000);
 });

@@ -11,6 +11,11 @@
  *   await storing.allDone();
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
+
+/** Work that never waits for a disk or a peer would otherwise keep the node from answering until all items are done. */
+const itemsPerTurn = 256;
+
 export class SideBySide {
   readonly #bytesMax: number;
   readonly #running = new Set<Promise<void>>();
@@ -60,7 +65,7 @@ export class SideBySide {
 
 /**
  * Does the work for each item, for at most `atOnce` items at a time.
- * @throws the first error, once the work that had begun has ended; no further work begins after an error
+ * @throws the first error, once the work that had begun has ended; no further item is taken after an error
  */
 export async function eachSideBySide<Item>(
   items: Iterable<Item>,
@@ -70,8 +75,14 @@ export async function eachSideBySide<Item>(
   const all = [...items];
   const failures: unknown[] = [];
   let next = 0;
+  let pause: Promise<void> | undefined;
   const takeItems = async () => {
-    while (next < all.length && failures.length === 0) await work(all[next++]!);
+    while (next < all.length && failures.length === 0) {
+      const at = next++;
+      if (at > 0 && at % itemsPerTurn === 0) pause = nextTurn();
+      if (pause !== undefined) await pause;
+      await work(all[at]!);
+    }
   };
   const length = Math.min(atOnce, all.length);
   await Promise.all(Array.from({ length }, () => takeItems().catch((cause) => failures.push(cause))));
