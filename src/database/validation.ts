@@ -42,6 +42,8 @@ import { isUnjudged } from './unjudged.ts';
 /** The greatest number of writes that functions judge in one call. */
 const proposalsAtOnce = 200;
 const textAtOnce = 1_000_000;
+const recentDesignsMax = 16;
+const recentDesigns: DesignText[] = [];
 
 /** The form in which functions see stored documents. */
 export const shownToFunctions: RenderOptions = { revisionsMax: 20 };
@@ -273,5 +275,12 @@ function designOf(
   if (!bytes.includes('"validate_doc_update"')) return undefined;
   const text = bytes.toString();
   const { validate_doc_update: source } = JSON.parse(text) as { readonly validate_doc_update?: unknown };
-  return source === undefined ? undefined : { id, digest: digest(bytes), text };
+  return source === undefined ? undefined : shared({ id, digest: digest(bytes), text });
+}
+
+/** An app puts the same design document into the database of each person. These databases share its text in memory. */
+function shared(design: DesignText): DesignText {
+  const known = recentDesigns.find(({ digest, text }) => digest === design.digest && text === design.text);
+  if (known === undefined && recentDesigns.push(design) > recentDesignsMax) recentDesigns.shift();
+  return known ?? design;
 }
