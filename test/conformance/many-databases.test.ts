@@ -1,0 +1,130 @@
+/** What whole nodes spend on databases that nobody uses, and the limit of their number. */
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import type { NodeOptions } from '../../src/config.ts';
+import { Databases } from '../../src/database/databases.ts';
+import { openNode, type TercetNode } from '../../src/node.ts';
+import { messages } from '../../src/peers/messages.ts';
+import { PeerLink } from '../../src/peers/peer-link.ts';
+import { eachSideBySide } from '../../src/runtime/side-by-side.ts';
+import { freePorts } from '../ports.ts';
+
+const patience = { timeout: 40_000, interval: 20 };
+const strategies = ['single-leader', 'multi-leader', 'leaderless'];
+const perStrategy = 20;
+const design = {
+  validate_doc_update: 'function (doc) { if (doc.bad) throw { forbidden: "bad" }; }',
+  views: { all: { map: 'function (doc) { emit(doc._id); }' } },
+};
+
+const nodes: TercetNode[] = [];
+let directory = '';
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await Promise.all(nodes.splice(0).map((node) => node.close()));
+  await rm(directory, { recursive: true });
+});
+
+async function start(options: readonly Partial<NodeOptions>[]): Promise<void> {
+  directory = await mkdtemp(join(tmpdir(), 'tercet-many-'));
+  const ports = await freePorts(options.length);
+  const peers = Object.fromEntries(ports.map((port, at) => [`n${at}`, `http://127.0.0.1:${port}`]));
+  const open = (own: Partial<NodeOptions>, at: number) =>
+    openNode({
+      dataDirectory: join(directory, `${at}`),
+      name: `n${at}`,
+      listen: `127.0.0.1:${ports[at]}`,
+      peers,
+      logLevel: 'silent',
+      ...own,
+    });
+  nodes.push(...(await Promise.all(options.map(open))));
+  await vi.waitUntil(() => nodes.every(({ databases }) => databases.has('_users')), patience);
+}
+
+async function ask(method: string, path: string, body?: object) {
+  const response = await fetch(`${nodes[0]?.url}/${path}`, {
+    method,
+    ...(body && { body: JSON.stringify(body) }),
+  });
+  return { status: response.status, json: (await response.json()) as Record<string, unknown> };
+}
+
+function countOpen(kind: 'Timeout' | 'TCPSocketWrap'): number {
+  return process.getActiveResourcesInfo().filter((resource) => resource === kind).length;
+}
+
+/** Counts what the nodes do while each asks both others twice for their regions, which they do once a second. */
+async function idleWork() {
+  const looks = (['get', 'has', 'names', 'replication'] as const).map((method) =>
+    vi.spyOn(Databases.prototype, method),
+  );
+  const { calls } = vi.spyOn(PeerLink.prototype, 'request').mock;
+  const regular = () => calls.filter(([kind]) => kind === messages.regionStanding.kind).length;
+  await vi.waitUntil(() => regular() >= 12, patience);
+  const work = {
+    looks: looks
+      .flatMap(({ mock }) => mock.calls.map(([name]) => name ?? 'all'))
+      .filter((name) => !name.startsWith('_')),
+    requests: calls.length - regular(),
+  };
+  vi.restoreAllMocks();
+  return work;
+}
+
+test.each([
+  ['without regions', [{}, {}, {}]],
+  ['in two regions', [{ region: 'seoul' }, { region: 'seoul' }, { region: 'oregon' }]],
+])(
+  'unused databases with a view and a validation cost no timer, connection or request, %s',
+  async (_, options) => {
+    await start(options);
+    const voters = [{ kind: 'voter' }, { kind: 'voter' }];
+    if ('region' in options[0]!)
+      await vi.waitFor(
+        async () => expect((await ask('GET', '_cluster')).json).toMatchObject({ region: { nodes: voters } }),
+        patience,
+      );
+    const before = { timers: countOpen('Timeout'), sockets: countOpen('TCPSocketWrap') };
+    const lists = vi.spyOn(Databases.prototype, 'names');
+    const names = Array.from({ length: 3 * perStrategy }, (_, at) => `person-${at}`);
+    await eachSideBySide(names.entries(), 3, async ([at, name]) => {
+      expect(await ask('PUT', `${name}?strategy=${strategies[at % 3]}`)).toMatchObject({ status: 201 });
+      for (const [id, body] of Object.entries({ '_design/app': design, note: {}, '_local/phone': {} }))
+        expect(await ask('PUT', `${name}/${id}`, body)).toMatchObject({ status: 201 });
+      expect((await ask('GET', `${name}/_design/app/_view/all`)).json.total_rows).toBe(1);
+    });
+    // Nodes list their databases a few times after they have met, but not for each creation or write.
+    expect(lists.mock.calls.length).toBeLessThan(perStrategy);
+    lists.mockRestore();
+    const hasAll = ({ databases }: TercetNode) =>
+      names.every((name) => databases.has(name) && databases.get(name).documentCount() === 2);
+    await vi.waitUntil(() => nodes.every(hasAll), patience);
+
+    await vi.waitFor(async () => {
+      const { looks, requests } = await idleWork();
+      expect(looks).toEqual([]);
+      expect(requests).toBeLessThan(perStrategy);
+      expect(countOpen('Timeout') - before.timers).toBeLessThan(perStrategy);
+      expect(countOpen('TCPSocketWrap') - before.sockets).toBeLessThan(perStrategy);
+    }, patience);
+  },
+  120_000,
+);
+
+test('a cluster takes as many databases as its limit says, also at once, and another one after a deletion', async () => {
+  await start([{ limits: { databasesMax: 5 } }]);
+  const answers = await Promise.all(
+    Array.from({ length: 12 }, (_, at) => ask('PUT', `person-${at}?strategy=${strategies[at % 3]}`)),
+  );
+  expect(answers.map(({ status }) => status).sort()).toEqual([...Array(5).fill(201), ...Array(7).fill(403)]);
+  expect((await ask('PUT', 'late')).json.reason).toContain('limit of 5 databases (databasesMax)');
+  const made = `person-${answers.findIndex(({ status }) => status === 201)}`;
+  expect((await ask('PUT', made)).status).toBe(412);
+  await ask('DELETE', made);
+  expect((await ask('PUT', 'late')).status).toBe(201);
+}, 60_000);
