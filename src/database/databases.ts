@@ -283,6 +283,11 @@ export class Databases {
     });
   }
 
+  /** Resolves when every {@link exchange} that has begun is over. */
+  async exchanged(): Promise<void> {
+    await this.#changes;
+  }
+
   /** Calls back for every created, changed or deleted database. The returned function stops that. */
   onUpdate(listener: (update: DatabaseUpdate) => void): () => void {
     this.#listeners.add(listener);

@@ -19,6 +19,7 @@ import {
   requireServerLevel,
   type ServerLevel,
 } from './gate.ts';
+import { answerUnlessReplaced, readsIndex } from './repeated-queries.ts';
 import { accessOf, settle } from './settling.ts';
 
 type Outcome = void | Promise<void>;
@@ -135,6 +136,10 @@ function inDatabase(routes: Routes, exchange: Exchange, name: string): Outcome {
     if (settled === 'answered') return;
     exchange.terms = settled;
     const answer = () => ofDatabase(routes, exchange, name);
+    if (readsIndex(exchange) && accessOf(exchange) === 'read') {
+      const again = (isReplaced: boolean) => (isReplaced ? inDatabase(routes, exchange, name) : undefined);
+      return answerUnlessReplaced(exchange, name, answer).then(again);
+    }
     const { isRepeatable = false, leadership = cluster } = settled;
     return isRepeatable ? orAtLeader(exchange, leadership, answer) : answer();
   };
