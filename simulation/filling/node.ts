@@ -319,5 +319,11 @@ export class FillingNode {
 function standingOf({ disk, region }: Machine): RegionStanding {
   const group = disk.region?.group;
   const members = [...(group?.members.keys() ?? [])];
-  return { region: group?.region ?? region, group: group?.region, members, leader: members[0] };
+  return {
+    region: group?.region ?? region,
+    group: group?.region,
+    members,
+    leader: members[0],
+    isEmpty: disk.stage === 'replaying',
+  };
 }

@@ -11,7 +11,7 @@
  * 2. A whole node needs no other node: it takes multi-leader writes while it is cut off. unconfirmed-writes.ts keeps those writes if
  *    their database was deleted meanwhile.
  * 3. A node takes no write with its one disk while its region has a group that could take it.
- * 4. Only a whole node founds the group of a region. So the state of a region is whole, and makes a node whole.
+ * 4. Only a whole node founds the group of a region, unless all nodes are empty. So the state of a region makes a node whole.
  *
  * Left out: the content of leaderless replicas, which leaderless/core/rejoining.ts decides on.
  */

@@ -62,3 +62,13 @@ test('of two groups of one region, the smaller one gives way, whoever looks', ()
   );
   expect(givesWay({ region: 'seoul', group: 'n2#b', members: ['n2'] }, new Map([['n1', n1]]))).toBe(true);
 });
+
+test('a node that is being filled founds a group only if all others are empty, too', () => {
+  const decide = (isEmpty: boolean) => {
+    const others = new Map([
+      ['n2', { region: 'seoul', group: undefined, members: [], leader: undefined, isEmpty }],
+    ]);
+    return decideRegion({ self: 'n1', region: 'seoul', others, isPatienceOver: true, isFilling: true }).kind;
+  };
+  expect([decide(true), decide(false)]).toEqual(['found', 'wait']);
+});

@@ -25,6 +25,8 @@ export interface RegionStanding {
   readonly topology?: string | undefined;
   /** Whether this node could copy from every other region: these answer and have leaders, and its disk takes data. */
   readonly passesOn?: boolean;
+  /** Whether the node began with an empty disk, and has neither taken nor copied a document yet. */
+  readonly isEmpty?: boolean;
 }
 
 export interface RegionFacts {
@@ -53,8 +55,9 @@ export function decideRegion({
 }: RegionFacts): RegionDecision {
   const [best] = groupsOf(region, others);
   if (best !== undefined) return { kind: 'join', ...best };
-  // The replicas of the founder become those of the region.
-  if (isFilling === true) return { kind: 'wait', reason: 'this node is being filled' };
+  // The replicas of the founder become those of the region. In a new cluster they lack nothing.
+  const isNewCluster = [...others.values()].every((standing) => standing?.isEmpty === true);
+  if (isFilling === true && !isNewCluster) return { kind: 'wait', reason: 'this node is being filled' };
   const silent = [...others].find(([, standing]) => standing === undefined);
   if (silent !== undefined && !isPatienceOver)
     return { kind: 'wait', reason: `${silent[0]} does not answer` };

@@ -163,6 +163,7 @@ export class Region implements RegionServices {
       id,
       members: members.map((member) => member.name),
       leader: group?.standing().leader,
+      isEmpty: this.#context.stage.now === 'replaying',
       ...this.#links.standing(this.#own),
     };
   }

@@ -109,6 +109,10 @@ export class Standings {
         present.add(name);
       }),
     );
+    // A silent node may have taken documents since its last answer.
+    for (const [name, standing] of this.#known)
+      if (!present.has(name) && standing.isEmpty === true)
+        this.#known.set(name, { ...standing, isEmpty: false });
     this.#present = present;
     const silent = this.#context.peers().filter(({ name }) => !present.has(name));
     this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? askedAt]));
@@ -142,6 +146,7 @@ function standingIn(said: Readonly<Record<string, unknown>>): RegionStanding {
     leader: textOr(leader),
     topology: textOr(topology),
     passesOn: passesOn === true,
+    isEmpty: said.isEmpty === true,
     members: Array.isArray(members) ? members.filter((name) => typeof name === 'string') : [],
   };
 }
