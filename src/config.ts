@@ -40,6 +40,10 @@ export const limits = {
   /** A sender must deliver its whole body within this time, unless it keeps a minimal pace (attachments). */
   requestTimeMsMax: 300_000,
   bulkDocumentsMax: 100_000,
+  /** The leader checks a transaction without a pause, and logs its bodies as one entry. */
+  transactionReadsMax: 10_000,
+  transactionWritesMax: 1_000,
+  transactionBytesMax: 8_000_000,
   /** Ids and revisions together, in one `_revs_diff` or `_missing_revs`. */
   comparedRevisionsMax: 200_000,
   /** Ids and revisions together, in one `_purge`: all of them are one write. */

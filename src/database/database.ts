@@ -1,6 +1,7 @@
 /** One replica of one database: documents, their changes feed, local documents, attachments, settings. */
 
 import { limits } from '../config.ts';
+import type { Revision } from '../document/revision.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { chapterAt, isWithin } from '../replication/chapters.ts';
 import type { Position } from '../replication/position.ts';
@@ -57,6 +58,7 @@ import {
 import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
+import type { Transaction } from './transaction.ts';
 import type { Counters, TurnContext, TurnResult } from './turn.ts';
 import { NO_COUNTS, Turn } from './turn.ts';
 import { readDesigns, Validation } from './validation.ts';
@@ -195,6 +197,24 @@ export class Database {
       write: (judged) => this.#writes.edit(judged, options),
       settled: (ids) => this.#writes.settled?.(ids),
     });
+  }
+
+  /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */
+  async transact({ edits, reads }: Transaction, options: WriteOptions = {}): Promise<readonly Revision[]> {
+    if (this.#writes.transact === undefined)
+      throw failure('bad_request', 'A transaction needs a single-leader database.');
+    // One round is enough, unless a design document changes in between.
+    for (let isAgain = false; ; isAgain = true) {
+      if (isAgain || this.hasValidation) await this.#writes.settled?.(edits.map(({ id }) => id));
+      const { judged, refusal } = await this.#validation.judgeAll(edits, (turn, edit) =>
+        proposedByEdit(turn, edit, this.#applySettings),
+      );
+      const outcome = await this.#writes.transact({ edits: judged, reads }, options);
+      if (outcome.kind === 'failed') throw outcome.error;
+      if (outcome.kind !== 'unjudged') return outcome.revisions;
+      // A conflict goes before a refusal, because the client may write something else once it has read again.
+      if (refusal !== undefined) throw refusal;
+    }
   }
 
   /** Whether functions of design documents decide on writes. */

@@ -152,10 +152,19 @@ export class Validation {
     write: Write,
     propose: JudgedWay<Write>['propose'],
   ): Promise<TercetError | undefined> {
+    return (await this.judgeAll([write], propose)).refusal;
+  }
+
+  /** Returns all writes in their order, those that pass with the functions that passed them, and the first refusal. */
+  async judgeAll<Write extends AnyWrite>(
+    writes: readonly Write[],
+    propose: JudgedWay<Write>['propose'],
+  ): Promise<{ readonly judged: readonly Write[]; readonly refusal: TercetError | undefined }> {
     const outcomes: EditOutcome[] = [];
-    await this.#judge([{ write, place: 0 }], { propose }, outcomes);
-    const [outcome] = outcomes;
-    return outcome?.kind === 'failed' ? outcome.error : undefined;
+    const judged = [...writes];
+    const placed = writes.map((write, place) => ({ write, place }));
+    for (const { place, write } of await this.#judge(placed, { propose }, outcomes)) judged[place] = write;
+    return { judged, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
   }
 
   /**

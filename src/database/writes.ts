@@ -7,6 +7,7 @@ import type { Revision } from '../document/revision.ts';
 import type { BlobContent } from './blobs.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from './model.ts';
 import type { DatabaseSettings } from './settings.ts';
+import type { Transaction, TransactionOutcome } from './transaction.ts';
 import type { Turn } from './turn.ts';
 
 /**
@@ -102,6 +103,8 @@ export interface Writes {
   edit(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]>;
   /** Resolves once the revisions are durable, with outcomes in their order. */
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]>;
+  /** Makes all edits or none. Absent where no single node decides on all writes. */
+  transact?(transaction: Transaction, options: WriteOptions): Promise<TransactionOutcome>;
   purge(request: ReadonlyMap<string, readonly string[]>, options: WriteOptions): Promise<PurgeOutcome>;
   /** Returns the new revision. */
   writeLocal(write: LocalWrite, options: WriteOptions): Promise<string>;

@@ -44,6 +44,7 @@ import {
   showSecurity,
 } from './endpoints/settings.ts';
 import { signUp } from './endpoints/sign-up.ts';
+import { transact } from './endpoints/transactions.ts';
 import { describeViews, queryView, refuseTemporaryView } from './endpoints/views.ts';
 import type { Exchange } from './exchange/exchange.ts';
 import { explain } from './mango/explain.ts';
@@ -172,6 +173,7 @@ export const routes: Routes = {
     ['_local_docs', lists('local')],
     ['_changes', database('list', { GET: changes, POST: changes })],
     ['_bulk_docs', database('document', { POST: writeBulk })],
+    ['_transact', database('list', { POST: transact })],
     ['_bulk_get', database('document', { POST: readBulk })],
     ['_revs_diff', database('list', { POST: revisionsDifference })],
     ['_missing_revs', database('list', { POST: missingRevisions })],

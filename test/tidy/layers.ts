@@ -52,7 +52,16 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/group',
     'log/catalog',
   ],
-  'log/writes': ['document', 'runtime', 'database', 'peers', 'log/group/raft', 'log/group', 'log/catalog'],
+  'log/writes': [
+    'document',
+    'replication',
+    'runtime',
+    'database',
+    'peers',
+    'log/group/raft',
+    'log/group',
+    'log/catalog',
+  ],
   log: [
     'replication',
     'runtime',

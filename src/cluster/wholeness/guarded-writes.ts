@@ -39,7 +39,7 @@ export function guardWrites(
 
 type Given<Method extends keyof Writes> = Parameters<Required<Writes>[Method]>;
 
-class GuardedWrites implements Required<Writes> {
+class GuardedWrites implements Required<Omit<Writes, 'transact'>> {
   readonly #guards: Guards;
   readonly #database: Guarded;
   readonly #writes: Writes;

@@ -80,6 +80,8 @@ export type Command =
       readonly revisions: readonly LoggedRevision[];
       /** A client may hear of this write before it is committed. A node that holds it alone must therefore not throw it away. */
       readonly isToldEarly?: true;
+      /** The revisions count only together. Applying does not need this mark, so a node that does not know it may ignore it. */
+      readonly isTransaction?: true;
     })
   | (NamedTwice & {
       readonly kind: 'local';
@@ -122,7 +124,8 @@ export function encodeCommandInTurns(command: Command): Uint8Array | Promise<Uin
 }
 
 function piecesOfCommand(command: Command): readonly Uint8Array[] {
-  return (command.kind === 'write' ? encodeWrite(command) : undefined) ?? encodeGeneral(command);
+  const isOrdinary = command.kind === 'write' && command.isTransaction !== true;
+  return (isOrdinary ? encodeWrite(command) : undefined) ?? encodeGeneral(command);
 }
 
 function encodeGeneral(command: Command): readonly Uint8Array[] {

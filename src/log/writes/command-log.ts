@@ -24,6 +24,18 @@ export function tellsEarly(settings: AckSettings, { ack }: WriteOptions): boolea
   return (ack?.policy ?? settings.policy) === 'async' || (ack?.onTimeout ?? settings.onTimeout) === 'degrade';
 }
 
+/** The options with which a client is told only of a committed write, whatever the database or the request would allow. */
+export function toldOnceCommitted(settings: AckSettings, options: WriteOptions): WriteOptions {
+  const {
+    followers,
+    onTimeout = settings.onTimeout,
+    policy = settings.policy,
+    timeoutMs,
+  } = options.ack ?? {};
+  const who = policy === 'async' ? catalogAck : { policy, followers };
+  return { ...options, ack: { ...who, timeoutMs, onTimeout: onTimeout === 'degrade' ? 'fail' : onTimeout } };
+}
+
 /** Whether more nodes have to confirm a write than those that commit it. */
 export function wantsMoreThanCommitted(settings: AckSettings, { ack }: WriteOptions): boolean {
   const policy = ack?.policy ?? settings.policy;

@@ -28,15 +28,18 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
+import { type Transaction, type TransactionOutcome, tryTransaction } from '../../database/transaction.ts';
 import type { Turn } from '../../database/turn.ts';
 import type { LocalWrite, WriteOptions, Writes } from '../../database/writes.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
+import { lockedIds } from '../../replication/transaction.ts';
 import type { Command, DatabaseRef, LoggedRevision } from '../catalog/commands.ts';
 import {
   type CommandLog,
   catalogAck,
   type Logged,
   tellsEarly,
+  toldOnceCommitted,
   wantsMoreThanCommitted,
 } from './command-log.ts';
 import { type Checked, GatheredEdits, inEntries, inParts, revisionsOf } from './gathered-edits.ts';
@@ -195,6 +198,52 @@ export class LoggedWrites implements Writes {
         ),
       };
     });
+  }
+
+  /** Keeps the invariants of replication/transaction.ts. */
+  async transact(transaction: Transaction, wished: WriteOptions): Promise<TransactionOutcome> {
+    const { ack, log } = this.#context;
+    const { edits, reads } = transaction;
+    const options = toldOnceCommitted(ack(), wished);
+    const ids = lockedIds(
+      reads,
+      edits.map(({ id }) => id),
+    );
+    const bytes = edits.reduce((sum, { body }) => sum + body.length, 0);
+    const attempt = async () => {
+      const leave = await log.roomFor(bytes, ack(), options);
+      return this.#locked(ids, () => this.#logTransaction(transaction, options), this.#answeredWhen).finally(
+        leave,
+      );
+    };
+    const first = edits.length === 0 ? undefined : await attempt();
+    if (first?.kind === 'written' || first?.kind === 'repeated') return first;
+    // No ids are locked during the barrier (4), so that the losers of a race share one round trip.
+    await log.barrier();
+    return attempt();
+  }
+
+  async #logTransaction(
+    transaction: Transaction,
+    options: WriteOptions,
+  ): Promise<Worked<TransactionOutcome>> {
+    const { log, reference: database } = this.#context;
+    const ack = this.#context.ack();
+    const { result, revisions } = this.#preview((turn) => {
+      const result = tryTransaction(turn, transaction, this.#settings());
+      const made = result.kind === 'written' ? result.revisions : [];
+      const revisions = made.flatMap((revision, at) =>
+        loggedRevision(turn, transaction.edits[at]!.id, revision, undefined, false),
+      );
+      return { result, revisions };
+    });
+    // For a repetition, an empty entry shows which nodes have the earlier one.
+    const needsEntry =
+      revisions.length > 0 || (result.kind === 'repeated' && wantsMoreThanCommitted(ack, options));
+    const commands: Command[] = needsEntry
+      ? [{ kind: 'write', database, revisions, isTransaction: true }]
+      : [];
+    return { result, logged: await log.tryLog(commands, ack, options) };
   }
 
   async purge(request: ReadonlyMap<string, readonly string[]>, options: WriteOptions): Promise<PurgeOutcome> {

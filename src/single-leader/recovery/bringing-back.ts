@@ -56,11 +56,12 @@ export async function bringBack(
   const known = new Map<number, KnownDatabase>(former?.databases ?? present());
   const contents = new LateContents(entries);
   const sum = { brought: 0, keptHere: 0 };
-  for (const { database, revisions } of worthRecovering(own, epoch, lineage)) {
+  for (const { database, revisions, staysHere } of worthRecovering(own, epoch, lineage)) {
     const meant = known.get(database);
     // The group has dropped this database since.
     if (meant === undefined) continue;
-    const { brought, keptHere } = await new LateBatch(context, { epoch, meant, contents }).bring(revisions);
+    const batch = new LateBatch(context, { epoch, meant, contents });
+    const { brought, keptHere } = await (staysHere ? batch.keepHere(revisions) : batch.bring(revisions));
     sum.brought += brought;
     sum.keptHere += keptHere;
   }
@@ -73,6 +74,11 @@ interface BatchOptions {
   readonly contents: LateContents;
 }
 
+interface Counts {
+  readonly brought: number;
+  readonly keptHere: number;
+}
+
 class LateBatch {
   readonly #context: BringingBackContext;
   readonly #options: BatchOptions;
@@ -82,9 +88,7 @@ class LateBatch {
     this.#options = options;
   }
 
-  async bring(
-    revisions: readonly LoggedRevision[],
-  ): Promise<{ readonly brought: number; readonly keptHere: number }> {
+  async bring(revisions: readonly LoggedRevision[]): Promise<Counts> {
     const except = await this.#offer(revisions);
     if (except === 'unknown_database') {
       const aside = this.#aside();
@@ -103,6 +107,16 @@ class LateBatch {
       );
     }
     return { brought: revisions.length - except.length, keptHere: except.length };
+  }
+
+  async keepHere(revisions: readonly LoggedRevision[]): Promise<Counts> {
+    const aside = this.#aside() ?? (await this.#context.databases.create(this.#asideName));
+    await this.#keep(aside, revisions);
+    this.#context.log.error(
+      { database: this.#options.meant.name, documents: revisions.length, keptIn: aside.name },
+      'transactions that a forced membership gave up are kept on this node',
+    );
+    return { brought: 0, keptHere: revisions.length };
   }
 
   /** Offers revisions to the leader. Returns those that it cannot take, even with all contents that are here. */

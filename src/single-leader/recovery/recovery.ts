@@ -11,7 +11,8 @@
  *     the leader ─► its log, and a note of the revisions                                         recovered-arrivals.ts
  *
  * Many writes are answered only once they are committed. These do not come back: their clients know that the outcome is open. A
- * forced membership may give up committed writes, so after one everything older comes back.
+ * forced membership may give up committed writes, so after one everything older comes back. Transactions are the exception:
+ * their reads are not checked against the present documents, so they stay on this node, with the revisions made from them.
  */
 
 import { failure } from '../../errors.ts';
@@ -27,6 +28,8 @@ import type { CommittedEntry } from '../../log/group/group.ts';
 export interface LateRevisions {
   readonly database: DatabaseRef;
   readonly revisions: readonly LoggedRevision[];
+  /** The revisions are those of transactions, or were made from such. */
+  readonly staysHere?: true;
 }
 
 /** A batch carries as much as an entry of the log. */
@@ -47,15 +50,27 @@ export function worthRecovering(
   if (lineage === undefined) throw failure('no_leader');
   const inOrder = entries.toSorted((left, right) => left.index - right.index);
   const databases = new Map<DatabaseRef, LastRevisions>();
+  const staying = new Map<DatabaseRef, LastRevisions>();
   for (const command of inOrder.map(({ data }) => decodeCommand(data))) {
     // The client may have heard of the write before it was committed, or a forced membership may have given it up after that.
     const isOwed = command.kind === 'write' && (command.isToldEarly === true || epoch < lineage);
     if (!isOwed && command.kind !== 'purge') continue;
     const last = databases.get(command.database) ?? new Map();
     databases.set(command.database, last);
-    if (command.kind === 'write') for (const revision of command.revisions) add(last, revision);
-    else forget(last, command.request);
+    const kept = staying.get(command.database) ?? new Map();
+    staying.set(command.database, kept);
+    if (command.kind === 'purge') for (const each of [last, kept]) forget(each, command.request);
+    else
+      for (const revision of command.revisions)
+        add(command.isTransaction === true || kept.has(parentOf(revision)) ? kept : last, revision);
   }
+  return [
+    ...batchesOf(databases),
+    ...batchesOf(staying).map((batch) => ({ ...batch, staysHere: true as const })),
+  ];
+}
+
+function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly LateRevisions[] {
   return [...databases].flatMap(([database, last]) =>
     inBatches([...last.values()]).map((revisions) => ({ database, revisions })),
   );
@@ -66,7 +81,7 @@ type LastRevisions = Map<string, LoggedRevision>;
 /** Adds a revision in the place of its parent. As in any replication, the parent comes along as an id on the path. */
 function add(last: LastRevisions, revision: LoggedRevision): void {
   const { id, path } = revision;
-  const parent = path.ids[1] === undefined ? '' : nameOf(id, `${path.start - 1}-${path.ids[1]}`);
+  const parent = parentOf(revision);
   const replaced = last.get(parent);
   const ids = [path.ids[0]!, ...(replaced?.path.ids ?? [])];
   const reachesFurther = ids.length > path.ids.length;
@@ -75,6 +90,10 @@ function add(last: LastRevisions, revision: LoggedRevision): void {
     nameOf(id, revision.revision),
     reachesFurther ? { ...revision, path: { start: path.start, ids } } : revision,
   );
+}
+
+function parentOf({ id, path }: LoggedRevision): string {
+  return path.ids[1] === undefined ? '' : nameOf(id, `${path.start - 1}-${path.ids[1]}`);
 }
 
 function forget(last: LastRevisions, request: Extract<Command, { kind: 'purge' }>['request']): void {

@@ -1,0 +1,122 @@
+/** `_transact`: writes all documents of a request or none, if the documents that the client has read are unchanged. */
+
+import { createHash } from 'node:crypto';
+import { limits } from '../../config.ts';
+import type { Database } from '../../database/database.ts';
+import type { DocumentEdit } from '../../database/model.ts';
+import type { Transaction } from '../../database/transaction.ts';
+import { checkDocumentId } from '../../document/document.ts';
+import { failure } from '../../errors.ts';
+import type { JsonObject } from '../../services/services.ts';
+import { isLogged } from '../../strategies.ts';
+import { ascendingId } from '../documents/ascending-ids.ts';
+import {
+  admit,
+  documentEdit,
+  type IncomingDocument,
+  parseIncoming,
+  refuseHalfCharacters,
+  revisionParameter,
+  storeAttachments,
+} from '../documents/document-input.ts';
+import { longBody } from '../documents/long-documents.ts';
+import { withDocuments } from '../exchange/arriving-documents.ts';
+import { requireJsonType } from '../exchange/body.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { sendJson } from '../exchange/respond.ts';
+import { asObject, member } from '../input/json-guard.ts';
+import { idempotencyKeyOf } from '../request/idempotency.ts';
+
+export async function transact(exchange: Exchange, database: Database): Promise<void> {
+  const replication = exchange.services.databases.replication(database.name);
+  if (!isLogged(replication))
+    throw failure(
+      'bad_request',
+      `A transaction needs a single-leader database, and this one is ${replication.strategy}.`,
+    );
+  requireJsonType(exchange);
+  await withDocuments(exchange, database, 'documents', async (value) => {
+    const transaction = await transactionOf(exchange, database, asObject(value));
+    const revisions = await database.transact(transaction, exchange.writeOptions);
+    const rows = transaction.edits.map(({ id }, place) => ({ ok: true, id, rev: revisions[place] }));
+    sendJson(exchange, 201, rows);
+  });
+}
+
+async function transactionOf(exchange: Exchange, database: Database, body: JsonObject): Promise<Transaction> {
+  // With a misspelt `reads`, the documents would be written without their condition.
+  const stranger = Object.keys(body).find((name) => name !== 'reads' && name !== 'docs');
+  if (stranger !== undefined)
+    throw failure(
+      'bad_request',
+      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(stranger)}.`,
+    );
+  const reads = parseReads(member(body, 'reads') ?? {});
+  const edits: DocumentEdit[] = [];
+  for (const incoming of await admitAll(exchange, database, member(body, 'docs') ?? [])) {
+    const attachments = await storeAttachments(exchange, database, incoming.parsed.attachments);
+    edits.push(documentEdit(exchange, incoming, incoming.parsed.revision, attachments));
+  }
+  return idempotencyKeyOf(exchange) === undefined ? { reads, edits } : withCommonKey({ reads, edits });
+}
+
+function parseReads(value: unknown): Transaction['reads'] {
+  const form = '`reads` must be an object with a revision, or null, for each id.';
+  const entries = Object.entries(asObject(value, form));
+  if (entries.length > limits.transactionReadsMax)
+    throw failure('too_large', `A transaction reads at most ${limits.transactionReadsMax} documents.`);
+  return new Map(
+    entries.map(([id, revision]) => {
+      requireOrdinary(id);
+      if (revision !== null && typeof revision !== 'string') throw failure('bad_request', form);
+      return [id, revision === null ? undefined : revisionParameter(revision)];
+    }),
+  );
+}
+
+async function admitAll(
+  exchange: Exchange,
+  database: Database,
+  values: unknown,
+): Promise<Iterable<IncomingDocument>> {
+  if (!Array.isArray(values)) throw failure('bad_request', '`docs` parameter must be an array.');
+  if (values.length > limits.transactionWritesMax)
+    throw failure('too_large', `A transaction writes at most ${limits.transactionWritesMax} documents.`);
+  const admitted = new Map<string, IncomingDocument>();
+  let bytes = 0;
+  for (const [place, value] of values.entries()) {
+    const parsed = parseIncoming(exchange, value, await longBody(exchange, value));
+    const id = parsed.id ?? idempotencyKeyOf(exchange, place) ?? ascendingId();
+    requireOrdinary(id);
+    if (admitted.has(id)) throw failure('bad_request', `The transaction writes ${JSON.stringify(id)} twice.`);
+    bytes += parsed.body.length;
+    if (bytes > limits.transactionBytesMax)
+      throw failure(
+        'too_large',
+        `The documents of a transaction have at most ${limits.transactionBytesMax} bytes.`,
+      );
+    refuseHalfCharacters({ id, parsed });
+    admitted.set(id, await admit(exchange, database, { id, parsed }, value));
+  }
+  return admitted.values();
+}
+
+function requireOrdinary(id: string): void {
+  checkDocumentId(id, limits.documentIdBytesMax);
+  if (id.startsWith('_'))
+    throw failure(
+      'bad_request',
+      `A transaction takes no design or local documents, such as ${JSON.stringify(id)}.`,
+    );
+}
+
+/** Two transactions with one key may have an edit in common. That edit must not make the second one look like a repetition. */
+function withCommonKey({ edits, reads }: Transaction): Transaction {
+  const digest = createHash('sha256').update(JSON.stringify([...reads].sort()));
+  for (const { attachments, base, body, deleted, id, idempotencyKey } of edits) {
+    const contents = attachments.map((one) => [one.name, one.kind === 'stored' && one.blob.blob]).sort();
+    digest.update(JSON.stringify([idempotencyKey, id, base, deleted, contents])).update(body);
+  }
+  const idempotencyKey = digest.digest('hex');
+  return { reads, edits: edits.map((edit) => ({ ...edit, idempotencyKey })) };
+}

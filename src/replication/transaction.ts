@@ -1,0 +1,48 @@
+/**
+ * Decides on a transaction: writes of several documents that count only if the documents that a client has read are unchanged.
+ *
+ *     reads   lamp 4-a, order-7 absent        the leader has lamp 4-a, no order-7     commit
+ *     writes  lamp 5-b, order-7 1-c           the leader has lamp 5-x, no order-7     conflict
+ *                                             the leader has lamp 9-y, order-7 1-c    repeated
+ *
+ * The leader (log/writes/logged-writes.ts) and the simulator keep the rules on which the decision rests:
+ *
+ * 1. All ids of a transaction are locked from the decision until its entry is applied.
+ * 2. All writes are one entry, so one write that was made proves that all were made.
+ * 3. The client hears of a commit only once the entry is committed, so no failover has to bring the entry back.
+ * 4. A refusal, and a check of reads alone, count only after a read barrier, because a deposed leader has old data.
+ */
+
+/** The answer of a document's history to the question whether an earlier attempt has made a write. */
+export type WriteTrace = 'made' | 'not_made' | 'forgotten';
+
+export interface TransactionFacts<Version> {
+  /** Undefined stands for a document that is absent or deleted, here and in `current`. */
+  readonly reads: ReadonlyMap<string, Version | undefined>;
+  readonly current: (id: string) => Version | undefined;
+  readonly traces: readonly WriteTrace[];
+}
+
+export type TransactionDecision =
+  | { readonly kind: 'commit' | 'repeated' | 'unknown' }
+  | { readonly kind: 'conflict'; readonly id: string };
+
+export function decideTransaction<Version>({
+  current,
+  reads,
+  traces,
+}: TransactionFacts<Version>): TransactionDecision {
+  // A transaction has outdated its own reads, so its repetition has to be recognised first.
+  if (traces.includes('made')) return { kind: 'repeated' };
+  if (traces.length > 0 && !traces.includes('not_made')) return { kind: 'unknown' };
+  for (const [id, seen] of reads) if (current(id) !== seen) return { kind: 'conflict', id };
+  return { kind: 'commit' };
+}
+
+/** The ids of invariant 1, each once. */
+export function lockedIds(
+  reads: ReadonlyMap<string, unknown>,
+  written: readonly string[],
+): readonly string[] {
+  return [...new Set([...reads.keys(), ...written])];
+}
