@@ -48,6 +48,7 @@ import { createLog } from './runtime/pino-log.ts';
 import { systemClock } from './runtime/system-clock.ts';
 import { systemRandom } from './runtime/system-random.ts';
 import type { Strategies } from './services/strategy.ts';
+import { NodeSessions } from './sessions/sessions.ts';
 import { SingleLeader } from './single-leader/single-leader.ts';
 import { checkNodeVersion } from './version.ts';
 import { createNodeAccess, createUserDatabases, requireWriter } from './wiring/access.ts';
@@ -244,11 +245,12 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });
+  const sessions = parts.add(new NodeSessions({ ...base, leaderless, region, peers: peerNames }));
   const app = createNodeApp(
     settings,
     { ...base, certificates, written },
     {
-      ...{ databases, access, functions, indexes, collaboration, replications, roamingClients },
+      ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
       ...{ cluster, region, leaderless, strategies, departures, owners, wholeness, userDatabases },
     },
   );

@@ -6,6 +6,7 @@ import { failure, type TercetError } from '../errors.ts';
 import { chapterAt, isWithin } from '../replication/chapters.ts';
 import type { Position } from '../replication/position.ts';
 import { formatPosition, namedPositions, parsePosition, resumeFrom } from '../replication/position.ts';
+import type { FeedMark } from '../replication/session-marks.ts';
 import { isLost } from '../store/changed-on-disk.ts';
 import { keyKinds } from '../store/keys.ts';
 import type { CommitOptions } from '../store/store.ts';
@@ -57,6 +58,7 @@ import {
 } from './reads.ts';
 import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
+import { mayShowChange, mayShowPlace } from './shown-changes.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
 import type { Transaction } from './transaction.ts';
 import type { Counters, TurnContext, TurnResult } from './turn.ts';
@@ -89,6 +91,10 @@ export class Database {
   /** Most databases never need these two parts, so each is made at its first use. */
   #blobs: Blobs | undefined;
   #mending: Mending | undefined;
+  /** How far feeds are copied from a region or into one, by their incarnations. */
+  #copied: Map<string, Readonly<Record<FeedMark['kind'], number>>> | undefined;
+  /** The end of the feed with the turn that is on its way to the disk. */
+  #comingPlace: number | undefined;
   #counters: Counters;
   #designChanges = 0;
   #applySettings: ApplySettings & DatabaseSettings;
@@ -307,16 +313,43 @@ export class Database {
   /**
    * Records that everything up to this sequence of another replica's feed is durable here. The own place is read within
    * a turn, because writes can be read a moment before they are counted.
+   * @param entry the entry of the other region's log that the sequence includes
    */
-  async hasCaughtUpWith(sequence: string): Promise<void> {
+  async hasCaughtUpWith(sequence: string, entry = 0): Promise<void> {
     const feeds = this.#otherFeeds;
+    const named = namedPositions(parsePosition(sequence));
+    if (named[0] !== undefined && (feeds === undefined || entry > 0)) {
+      this.#copied ??= new Map();
+      this.#copied.set(named[0].incarnation, { place: named[0].place, entry });
+    }
     if (feeds === undefined) return;
-    const others = namedPositions(parsePosition(sequence)).filter(
-      ({ incarnation }) => incarnation !== this.incarnation,
-    );
+    const others = named.filter(({ incarnation }) => incarnation !== this.incarnation);
     await this.submit(() => {
       for (const position of others) feeds.note(this.#counters.lastSequence, position);
     });
+  }
+
+  /** Whether the data of a mark is known to be here. In a region, only the leader knows that of other feeds. */
+  hasReached({ feed, kind, through }: FeedMark): boolean {
+    if (feed === this.incarnation) return through <= (kind === 'place' ? this.place : (this.lastEntry ?? 0));
+    const noted = kind === 'place' ? this.#otherFeeds?.reachedIn(feed) : undefined;
+    return through <= (noted ?? this.#copied?.get(feed)?.[kind] ?? 0);
+  }
+
+  /** The mark of everything that can be read now. Writes can be read a moment before they are counted. */
+  visibleMark(): FeedMark {
+    const coming = this.#comingPlace;
+    const through = coming !== undefined && mayShowPlace(this.#context, coming) ? coming : this.place;
+    return { kind: 'place', feed: this.incarnation, through };
+  }
+
+  mayHaveChangedSince(id: string, place: number): boolean {
+    return (this.#comingPlace ?? this.place) > place && mayShowChange(this.#context, id, place);
+  }
+
+  /** The last entry of a log that has changed this replica. */
+  get lastEntry(): number | undefined {
+    return this.#counters.lastEntry;
   }
 
   /**
@@ -680,7 +713,12 @@ export class Database {
     const changed = result.counters.lastSequence !== lastSequence;
     const chapter = changed ? this.#chapters.next(lastSequence) : undefined;
     const operations = chapter ? [...result.operations, chapter.operation] : result.operations;
-    await this.#context.store.commit(operations, options);
+    if (changed) this.#comingPlace = result.counters.lastSequence;
+    try {
+      await this.#context.store.commit(operations, options);
+    } finally {
+      this.#comingPlace = undefined;
+    }
     if (result.settings !== undefined) this.#adopt(decodeSettings(result.settings));
     chapter?.begin();
     this.#counters = result.counters;

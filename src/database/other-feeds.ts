@@ -72,6 +72,11 @@ export class OtherFeeds {
     );
   }
 
+  /** The place up to which everything of another feed is here. */
+  reachedIn(incarnation: string): number | undefined {
+    return this.#notes.get(incarnation)?.kept.at(-1)?.there.place;
+  }
+
   /** The first place after this one at which {@link seenAt} gives another result. */
   nextAfter(place: number): number {
     const next = [...this.#notes.values()].map(({ kept }) => kept.find(({ here }) => here > place)?.here);

@@ -14,6 +14,8 @@ export interface QuorumRead {
   readonly reader: DocumentReader | undefined;
   /** Nodes whose answers counted. */
   readonly from: readonly string[];
+  /** Whether all these nodes had the same state of the document. */
+  readonly isAgreed: boolean;
 }
 
 /**
@@ -35,9 +37,9 @@ export function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promise<Quo
 function answerOf(decided: DecidedRead, { id, set, settings }: AskedRead): QuorumRead {
   switch (decided.kind) {
     case 'agreed':
-      return { reader: undefined, from: decided.from };
+      return { reader: undefined, from: decided.from, isAgreed: true };
     case 'answered':
-      return { reader: readerFor(decided, { id, set, settings }), from: decided.from };
+      return { reader: readerFor(decided, { id, set, settings }), from: decided.from, isAgreed: false };
     case 'unreached': {
       const who = decided.from.length === 0 ? 'none' : `only ${decided.from.join(', ')}`;
       const what =

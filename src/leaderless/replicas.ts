@@ -108,9 +108,10 @@ export class Replicas implements LeaderlessServices, Strategy {
     const set = this.#setOf(database);
     const settings = settingsOfRequest(set.settings, wish);
     const { n, r } = settings;
-    if (isReadHere(set, settings)) return { reader: undefined, from: [this.sets.self], n, r };
-    const { from, reader } = await quorumRead(this.#begun(this.#readPorts), { set, settings, id });
-    return { reader, from, n, r };
+    if (isReadHere(set, settings))
+      return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
+    const { from, isAgreed, reader } = await quorumRead(this.#begun(this.#readPorts), { set, settings, id });
+    return { reader, from, isAgreed, n, r };
   }
 
   readonly copies: CopySource = async ({ name }, damaged) => {
@@ -173,6 +174,10 @@ export class Replicas implements LeaderlessServices, Strategy {
 
   compareNow(database: string): Promise<readonly ComparedReplica[]> {
     return this.#begun(this.#parts).antiEntropy.runNow(database);
+  }
+
+  compareWith(database: string, peer: string): Promise<ComparedReplica> {
+    return this.#begun(this.#parts).antiEntropy.compare(this.#setOf(database), peer);
   }
 
   compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly ComparedReplica[]>> {

@@ -83,4 +83,9 @@ export const messages = {
   streamRevisions: { kind: 82, form: 'request', by: 'multi-leader/stream/source.ts' },
   /** A question for a piece of an attachment's content. */
   streamContent: { kind: 83, form: 'request', by: 'multi-leader/stream/source.ts' },
+
+  /** A question whether a replica has the data that the session of a client has seen. */
+  sessionMarks: { kind: 90, form: 'request', by: 'sessions/questions.ts' },
+  /** A question for the leaves of documents, before a write that may be a repetition is refused. */
+  sessionLeaves: { kind: 91, form: 'request', by: 'sessions/questions.ts' },
 } as const satisfies Record<string, Message>;

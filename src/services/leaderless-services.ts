@@ -22,6 +22,8 @@ export interface QuorumReadAnswer {
   readonly reader: DocumentReader | undefined;
   /** The nodes that answered. */
   readonly from: readonly string[];
+  /** Whether all these nodes had the same state of the document. */
+  readonly isAgreed: boolean;
   readonly n: number;
   readonly r: number;
 }

@@ -10,6 +10,7 @@ import type { Collaboration, EditorTokens } from './collaboration.ts';
 import type { DesignFunctions } from './functions.ts';
 import type { Indexes } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
+import type { Sessions } from './sessions.ts';
 import type { Strategies } from './strategy.ts';
 import type { TlsServices } from './tls-services.ts';
 import type { UserDatabaseServices } from './user-databases.ts';
@@ -440,6 +441,7 @@ export interface Services {
   readonly functions: DesignFunctions;
   readonly cluster?: ClusterServices;
   readonly leaderless?: LeaderlessServices;
+  readonly sessions?: Sessions;
   readonly strategies?: Strategies;
   /** Absent in a node without peers. */
   readonly roamingClients?: RoamingClients;

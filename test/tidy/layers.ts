@@ -96,7 +96,16 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   collaborate: ['document', 'runtime', 'database', 'services', 'access', 'peers'],
   'http/input': ['document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
   'http/memory': [],
-  'http/exchange': ['runtime', 'store', 'database', 'services', 'access', 'http/input', 'http/memory'],
+  'http/exchange': [
+    'replication',
+    'runtime',
+    'store',
+    'database',
+    'services',
+    'access',
+    'http/input',
+    'http/memory',
+  ],
   'query/mango': ['document', 'query'],
   'http/feeds': ['document', 'runtime', 'database', 'services', 'query', 'http/input', 'http/exchange'],
   'http/request': [
@@ -228,6 +237,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
+  sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
 };
 
 /** The same inputs must give the same outputs here, in the simulator and in the browser. */

@@ -16,6 +16,7 @@ import {
   revisionParameter,
   writtenRevision,
 } from '../documents/document-input.ts';
+import { baseReadable, writeEdits } from '../documents/repeated-writes.ts';
 import { isGzip, streamSentBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendError, sendJson, sendNotModified, writeHead } from '../exchange/respond.ts';
@@ -115,7 +116,7 @@ export async function putAttachment(
   const contentType = exchange.header('content-type') ?? contentTypeDefault;
   checkContentType(name, contentType);
   const base = baseRevision(exchange, undefined);
-  await database.readable(target.id);
+  await baseReadable(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
   await admitChange(exchange, database, { id: target.id, document, base });
   const blob = await storeContent(exchange, database);
@@ -149,7 +150,7 @@ export async function deleteAttachment(
 ): Promise<void> {
   refuseLocal(target);
   const base = baseRevision(exchange, undefined);
-  await database.readable(target.id);
+  await baseReadable(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
   if (document === undefined) throw failure('not_found', 'missing');
   if (!document.attachments.some((stub) => stub.name === target.attachment)) {
@@ -202,7 +203,7 @@ async function saveChange(
 ): Promise<void> {
   const { id, document, base, attachments } = change;
   const edit = documentEdit(exchange, { id, parsed: parsedChange(id, document, base) }, base, attachments);
-  const [outcome] = await database.edit([edit], exchange.writeOptions);
+  const [outcome] = await writeEdits(exchange, database, [edit]);
   const revision = writtenRevision(outcome);
   sendJson(exchange, status, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
 }

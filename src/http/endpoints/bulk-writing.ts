@@ -23,6 +23,7 @@ import {
   storedTogetherBytes,
 } from '../documents/document-input.ts';
 import { longBody } from '../documents/long-documents.ts';
+import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -224,7 +225,7 @@ async function edit(
     const turn = afterRow(edits.length);
     if (turn !== undefined) await turn;
   }
-  const outcomes = edits.length === 0 ? [] : await database.edit(edits, exchange.writeOptions);
+  const outcomes = edits.length === 0 ? [] : await writeEdits(exchange, database, edits);
   let next = 0;
   return prepared.map((row) => {
     if (row.kind === 'settled') return row.result;

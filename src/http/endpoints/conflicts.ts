@@ -34,6 +34,7 @@ import {
   storeAttachments,
   writtenRevision,
 } from '../documents/document-input.ts';
+import { writeEdits } from '../documents/repeated-writes.ts';
 import { documentsDepthMax, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
@@ -156,7 +157,7 @@ export async function settleConflict(exchange: Exchange, database: Database): Pr
       ? await mergedContent(exchange, database, id, asObject(merged, '`merged` must be a document'))
       : await keptContent(exchange, database, id, kept);
   const edit = { ...documentEdit(exchange, incoming, base, attachments), sides };
-  const [outcome] = await database.edit([edit], exchange.writeOptions);
+  const [outcome] = await writeEdits(exchange, database, [edit]);
   const rev = writtenRevision(outcome);
   sendJson(exchange, 201, { ok: true, id, rev, settled: sides, undo: { keep: base, sides: [rev] } }, [
     'ETag',

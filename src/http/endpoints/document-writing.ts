@@ -31,6 +31,7 @@ import {
   writtenRevision,
 } from '../documents/document-input.ts';
 import { longBody } from '../documents/long-documents.ts';
+import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
 import { type Exchange, headerText } from '../exchange/exchange.ts';
@@ -151,7 +152,7 @@ async function write(
   const attachments = inputs.length === 0 ? [] : await storeAttachments(exchange, database, inputs, contents);
   if (!isReplicated) {
     const edit = documentEdit(exchange, incoming, base, attachments);
-    const [outcome] = await database.edit([edit], exchange.writeOptions);
+    const [outcome] = await writeEdits(exchange, database, [edit]);
     const revision = writtenRevision(outcome);
     const stamp = stampForClient(exchange, database, id, revision);
     sendWritten(exchange, database, { id, revision, deleted: parsed.deleted, stamp });
@@ -206,7 +207,7 @@ export async function deleteDocument(
     attachments: [],
   };
   const settled = await admit(exchange, database, { id, parsed }, {});
-  const [outcome] = await database.edit([documentEdit(exchange, settled, base, [])], exchange.writeOptions);
+  const [outcome] = await writeEdits(exchange, database, [documentEdit(exchange, settled, base, [])]);
   const revision = await deletedRevision(database, id, outcome);
   sendJson(exchange, 200, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
 }
@@ -268,7 +269,7 @@ export async function copyDocument(
     return { kind: 'stored', name, contentType, blob: { blob, digest, length } } as const;
   });
   const edit = documentEdit(exchange, settled, base, copies);
-  const [outcome] = await database.edit([edit], exchange.writeOptions);
+  const [outcome] = await writeEdits(exchange, database, [edit]);
   sendWritten(exchange, database, { id: destination.id, revision: writtenRevision(outcome) });
 }
 

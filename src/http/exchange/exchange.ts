@@ -4,9 +4,11 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { peerProofHeader } from '../../access/peer-proof.ts';
+import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/joined-reads.ts';
 import type { WriteOptions } from '../../database/writes.ts';
 import type { TercetError } from '../../errors.ts';
+import type { Mark } from '../../replication/session-marks.ts';
 import type { LeaderServices, Principal, Services } from '../../services/services.ts';
 import { parseTarget } from '../input/path.ts';
 import { parseQuery, type Query } from '../input/query.ts';
@@ -63,6 +65,10 @@ export interface Terms {
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
   readonly answerMark?: AnswerMark;
+  /** `Tercet-Position`. It is computed when the head is sent, so that it is not older than the data. */
+  readonly position?: () => string;
+  /** The marks of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
+  readonly shown?: (database: Database) => readonly Mark[] | undefined;
   /** The request can be sent again: if its handler cannot do it here, the leader does. See at-leader.ts. */
   readonly isRepeatable?: boolean;
   /** Who leads the database, if the request needs its leader. */

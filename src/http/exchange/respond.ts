@@ -30,7 +30,7 @@ const noHeaders: Headers = [];
 /** Starts an answer; every answer of the node passes here. */
 export function writeHead(exchange: Exchange, status: number, headers: readonly string[]): void {
   const { request, response } = exchange;
-  const { answerMark } = exchange.terms;
+  const { answerMark, position } = exchange.terms;
   const told = answerMark?.status?.(status) ?? status;
   countStatus(exchange.shared.counters, told);
   countDuration(exchange.shared.counters, (performance.now() - exchange.startedAtMs) / 1_000);
@@ -38,6 +38,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   let all = cors === undefined ? headers : [...headers, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
   if (answerMark !== undefined) all = [...all, ...answerMark.headers()];
+  if (position !== undefined) all = [...all, 'Tercet-Position', position()];
   const requestId = exchange.header('x-couch-request-id');
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId))
     all = [...all, 'X-Couch-Request-ID', requestId];

@@ -12,9 +12,15 @@
  * request.
  */
 
+import type { Database } from '../../database/database.ts';
 import type { QuorumReceipt, QuorumWish } from '../../database/writes.ts';
 import { failure, type TercetError } from '../../errors.ts';
-import type { LeaderlessPlace, LeaderlessServices } from '../../services/leaderless-services.ts';
+import type { Mark } from '../../replication/session-marks.ts';
+import type {
+  LeaderlessPlace,
+  LeaderlessServices,
+  QuorumReadAnswer,
+} from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import {
   type DatabaseAccess,
@@ -27,6 +33,7 @@ import {
 } from '../exchange/exchange.ts';
 import { oneOf, queryParameters, wholeNumber } from '../input/parameters.ts';
 import { holdSmallBody } from './at-leader.ts';
+import { inSession } from './session.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
 const anywhere: ReadonlySet<string> = new Set([
@@ -63,9 +70,17 @@ export function settleLeaderless(
     return passOn(exchange, leaderless, { name, place });
   switch (access) {
     case 'write':
-      return writeTerms(place, wish);
+      return inSession(exchange, {
+        access,
+        settle: () => writeTerms(exchange, place, wish),
+        needsHere: () => false,
+      });
     case 'read':
-      return settleRead(exchange, leaderless, { name, place, wish });
+      return inSession(exchange, {
+        access,
+        settle: () => settleRead(exchange, leaderless, { name, place, wish }),
+        needsHere: (mark) => !isMetByQuorum(exchange, { name, place, wish }, mark),
+      });
     case 'neither':
       return noTerms;
   }
@@ -149,11 +164,19 @@ const noWish: QuorumWish = {};
 
 // --- writes
 
-function writeTerms({ settings }: LeaderlessPlace, quorum: QuorumWish): Terms {
+function writeTerms(
+  { services }: Exchange,
+  { owners: all, settings }: LeaderlessPlace,
+  quorum: QuorumWish,
+): Terms {
   const receipts: QuorumReceipt[] = [];
   return {
     writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
     answerMark: writeMark(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
+    shown: () =>
+      receipts.length === 0
+        ? [heldBy(all)]
+        : receipts.map(({ owners }) => heldBy(owners.length > 0 ? owners : [services.node.name])),
   };
 }
 
@@ -192,10 +215,38 @@ function settleRead(
     }
     return readTerms(`eventual; r=1/${place.settings.n}; ${exchange.services.node.name}`);
   }
-  return leaderless.read(name, id, wish).then(({ from, n, reader }) => ({
-    ...readTerms(`quorum; r=${from.length}/${n}; ${from.toSorted().join(',')}`),
-    documents: reader,
+  const placeBefore = exchange.services.databases.get(name).place;
+  return leaderless.read(name, id, wish).then((answer) => ({
+    ...readTerms(`quorum; r=${answer.from.length}/${answer.n}; ${answer.from.toSorted().join(',')}`),
+    documents: answer.reader,
+    shown: (database) => {
+      // The document may have changed here while the others were asked.
+      if (answer.isAgreed && !database.mayHaveChangedSince(id, placeBefore)) return [heldBy(answer.from)];
+      return marksOfJoin(database, answer, exchange.services.node.name);
+    },
   }));
+}
+
+/** Each replica that has answered may be the only one with a part of the document. */
+function marksOfJoin(database: Database, { from, reader }: QuorumReadAnswer, self: string): readonly Mark[] {
+  const others = reader === undefined ? [] : from.filter((node) => node !== self);
+  return [database.visibleMark(), ...others.map((node) => heldBy([node]))];
+}
+
+function heldBy(nodes: readonly string[]): Mark {
+  return { kind: 'holders', nodes };
+}
+
+/** Whether every quorum that can answer this read has a node that holds the data of the mark. */
+function isMetByQuorum(
+  exchange: Exchange,
+  { place: { owners, settings }, wish }: Reading,
+  mark: Mark,
+): boolean {
+  const isByOwners =
+    settings.quorum === 'strict' && documentId(exchange) !== undefined && !exchange.query.has('consistency');
+  if (!isByOwners || mark.kind !== 'holders') return false;
+  return owners.filter((owner) => !mark.nodes.includes(owner)).length < (wish.r ?? settings.r);
 }
 
 function readTerms(consistency: string): Terms {

@@ -20,6 +20,7 @@ import {
 import { causeHere, goToLeader, readBarrier, withFeedPatience } from './at-leader.ts';
 import { settleLeaderless } from './leaderless.ts';
 import { settleMultiLeader } from './multi-leader.ts';
+import { inSession } from './session.ts';
 import { settleSingleLeader } from './single-leader.ts';
 
 const readingPosts: ReadonlySet<string> = new Set([
@@ -52,7 +53,8 @@ type Step = (
 
 const stepOf: Readonly<Record<StrategyName, Step>> = {
   'single-leader': settleSingleLeader,
-  'multi-leader': settleMultiLeader,
+  'multi-leader': (exchange, cluster, access) =>
+    inSession(exchange, { access, settle: () => settleMultiLeader(exchange, cluster, access) }),
   leaderless: settleLeaderless,
 };
 
@@ -90,7 +92,7 @@ async function settleUnknown(exchange: Exchange, cluster: ClusterServices, name:
 function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string): Settled | Promise<Settled> {
   const replication = exchange.services.databases.replication(name);
   const isOfThisNodeAlone = replication.reference === undefined;
-  if (isOfThisNodeAlone) return noTerms;
+  if (isOfThisNodeAlone) return inSession(exchange, { access: accessOf(exchange), settle: () => noTerms });
   // If the log carries all writes of the database, this is a write like any other.
   if (!isLogged(replication) && changesCatalog(exchange)) return goToLeader(exchange, cluster);
   const { region, wholeness } = exchange.services;
@@ -100,7 +102,10 @@ function settleKnown(exchange: Exchange, cluster: ClusterServices, name: string)
     // The last node of a region has writes that no other one has until they are copied.
     if (region.isAlone) settleMultiLeader(exchange, cluster, access);
     // Inside its region, such a database is led like a single-leader one.
-    return settleSingleLeader(exchange, region.leadership, access);
+    return inSession(exchange, {
+      access,
+      settle: () => settleSingleLeader(exchange, region.leadership, access),
+    });
   }
   return stepOf[replication.strategy](exchange, cluster, accessOf(exchange));
 }

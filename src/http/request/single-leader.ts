@@ -28,6 +28,7 @@ import { missingVotes } from '../exchange/silence.ts';
 import { ackWish } from '../input/ack-parameters.ts';
 import { count, flag } from '../input/query.ts';
 import { causeHere, goToLeader, holdSmallBody, readBarrier } from './at-leader.ts';
+import { notReached, sentMarks } from './session.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function settleSingleLeader(
@@ -71,7 +72,15 @@ async function settleWrite(exchange: Exchange, cluster: LeaderServices): Promise
       onBehalfOf: isForwarded ? formatOnBehalfOf(exchange.principal) : undefined,
       onReceipt: (receipt) => receipts.push(receipt),
     },
-    answerMark: writeMark(receipts, () => writeHeaders(cluster, receipts, wantsReceipt)),
+    answerMark: writeMark(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
+    position: () =>
+      formatGroupPosition(
+        [...receipts, ...sentMarks(exchange, 'write').inLog].reduce(later, cluster.visiblePosition()),
+      ),
+    shown: ({ incarnation: feed }) => {
+      if (receipts.length > 0) return [{ kind: 'entry', feed, through: receipts.reduce(later).index }];
+      return undefined;
+    },
   };
 }
 
@@ -97,16 +106,10 @@ function mayForwardEdit(exchange: Exchange, cluster: LeaderServices): boolean {
   return cluster.forwardsEdits && isHere && isDocument && !isMultipart && !name.startsWith('_');
 }
 
-function writeHeaders(
-  cluster: LeaderServices,
-  receipts: readonly WriteReceipt[],
-  wantsReceipt: boolean,
-): string[] {
+function receiptHeader(receipts: readonly WriteReceipt[]): string[] {
   // For a write in several entries the last receipt says most, but one that missed its policy comes first.
   const last = receipts.find(({ met }) => !met) ?? receipts.at(-1);
-  const furthest = receipts.reduce<GroupPosition>(later, cluster.visiblePosition());
-  const position = ['Tercet-Position', formatGroupPosition(furthest)];
-  return last === undefined || !wantsReceipt ? position : [...position, 'Tercet-Receipt', shownReceipt(last)];
+  return last === undefined ? [] : ['Tercet-Receipt', shownReceipt(last)];
 }
 
 function shownReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteReceipt): string {
@@ -119,20 +122,14 @@ function shownReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteR
 /** @throws TercetError `consistency_unavailable`, `bad_request`, `query_parse_error`, ... */
 export async function settleRead(exchange: Exchange, cluster: LeaderServices): Promise<Terms> {
   const level = exchange.query.get('consistency') ?? 'linearizable';
-  const after = exchange.header('tercet-after');
   const give = giver(exchange, level);
-  if (after !== undefined) await reach(exchange, cluster, parseGroupPosition(after));
+  const { inLog } = sentMarks(exchange, 'read');
+  if (inLog.length > 0)
+    await reach(exchange, cluster, inLog.reduce(later)).catch(refused(exchange, cluster, notReached));
   const given = await give(cluster);
   return {
-    answerMark: {
-      // Computed when the head is sent, so that the position is not older than the data.
-      headers: () => [
-        'Tercet-Consistency',
-        given,
-        'Tercet-Position',
-        formatGroupPosition(cluster.visiblePosition()),
-      ],
-    },
+    answerMark: { headers: () => ['Tercet-Consistency', given] },
+    position: () => formatGroupPosition(cluster.visiblePosition()),
   };
 }
 
@@ -183,10 +180,22 @@ function shownStaleness(stalenessMs: number | undefined): string {
   return stalenessMs === undefined ? '' : `;staleness-ms=${Math.ceil(stalenessMs)}`;
 }
 
-function reach(exchange: Exchange, cluster: LeaderServices, position: GroupPosition): Promise<void> {
-  return cluster
-    .waitForPosition(position, leaderWaitMs)
-    .catch(refused(exchange, cluster, 'This node has not got as far as Tercet-After says.'));
+async function reach(exchange: Exchange, cluster: LeaderServices, position: GroupPosition): Promise<void> {
+  if (cluster === exchange.services.region?.leadership) {
+    // The position may be of another log. A barrier reaches every position that this region has given out.
+    await cluster.waitForPosition(position, 0).catch(() => readBarrier(exchange, cluster));
+  } else if (position.term >= cluster.visiblePosition().term || !isBeforeCreation(exchange, position)) {
+    await cluster.waitForPosition(position, leaderWaitMs);
+  }
+}
+
+/** A position of an earlier term may have been lost with its leader. That does not matter to a database that was created later. */
+function isBeforeCreation({ segments: [name = ''], services }: Exchange, { term }: GroupPosition): boolean {
+  const { reference = 0 } = services.databases.replication(name);
+  return (
+    services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) ===
+    true
+  );
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */
@@ -202,16 +211,4 @@ function refused(exchange: Exchange, cluster: LeaderServices, reason: string): (
 /** Opaque for clients; equal on all nodes. */
 function formatGroupPosition({ term, index }: GroupPosition): string {
   return `${term}-${index}`;
-}
-
-/** @throws TercetError `bad_request` */
-function parseGroupPosition(text: string): GroupPosition {
-  const [, term, index] = /^(\d{1,15})-(\d{1,15})$/.exec(text.trim()) ?? [];
-  if (term === undefined || index === undefined) {
-    throw failure(
-      'bad_request',
-      'Tercet-After must be a position from the Tercet-Position header of an answer.',
-    );
-  }
-  return { term: Number(term), index: Number(index) };
 }

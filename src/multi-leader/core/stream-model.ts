@@ -22,6 +22,8 @@ export interface Reach {
    * feed that still has this end.
    */
   readonly end: Position;
+  /** The changes up to `place` include all entries of the source region's log through this one. */
+  readonly entry?: number | undefined;
 }
 
 /** The note in a replica that says how much of a source's replica it has. */
@@ -109,7 +111,12 @@ export type StreamEffect<Rows> =
       readonly checkpoint: StreamCheckpoint;
     }
   /** The replica has everything up to this sequence of the source. */
-  | { readonly kind: 'reached'; readonly database: string; readonly sequence: string };
+  | {
+      readonly kind: 'reached';
+      readonly database: string;
+      readonly sequence: string;
+      readonly entry: number | undefined;
+    };
 
 /** A batch came along with news, or was read in one of two sizes. */
 export type BatchKind = 'carried' | BatchQuestion['size'];

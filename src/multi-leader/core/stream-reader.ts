@@ -249,7 +249,7 @@ export class StreamReader<Rows> {
 
   #tellReached({ committed, database, tally }: Copy<Rows>): void {
     if (committed === undefined || committed.place === 0 || tally.passedOver > 0) return;
-    this.#effects.push({ kind: 'reached', database, sequence: committed.sequence });
+    this.#effects.push({ kind: 'reached', database, sequence: committed.sequence, entry: committed.entry });
   }
 
   #fail({ copy, kind }: Task<Rows>, reason: string): void {

@@ -173,6 +173,11 @@ export class Region implements RegionServices {
     return this.#standings.others();
   }
 
+  /** Whether all nodes of this region run a release that reads the marks of sessions. */
+  get readsMarks(): boolean {
+    return this.#standings.allReadMarks(this.#context.name);
+  }
+
   isPresent(node: string): boolean {
     return this.#standings.isPresent(node);
   }

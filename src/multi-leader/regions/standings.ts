@@ -43,6 +43,8 @@ export class Standings {
   #present: ReadonlySet<string> = new Set();
   /** When each node that does not answer was first asked in vain, by the monotonic clock. */
   #silentSince: ReadonlyMap<string, number> = new Map();
+  /** The nodes whose release refuses the marks of sessions (replication/session-marks.ts). */
+  readonly #withoutMarks = new Set<string>();
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -55,6 +57,13 @@ export class Standings {
   /** Every other node of the cluster; undefined for one that has not answered yet. */
   others(): ReadonlyMap<string, RegionStanding | undefined> {
     return new Map(this.#context.peers().map(({ name }) => [name, this.#known.get(name)]));
+  }
+
+  allReadMarks(region: string | undefined): boolean {
+    if (this.#withoutMarks.size === 0) return true;
+    return !this.#context
+      .peers()
+      .some(({ name }) => this.#withoutMarks.has(name) && this.#known.get(name)?.region === region);
   }
 
   isPresent(name: string): boolean {
@@ -85,7 +94,7 @@ export class Standings {
   #serve(bytes: Uint8Array): Uint8Array {
     const { membership, own } = this.#context;
     const { op } = objectIn(bytes);
-    if (op === 'standing') return Buffer.from(JSON.stringify(own()));
+    if (op === 'standing') return Buffer.from(JSON.stringify({ ...own(), readsMarks: true }));
     if (op === 'membership') return Buffer.from(JSON.stringify({ membership: membership() }));
     throw new PeerRefusal('not a question about regions');
   }
@@ -106,6 +115,8 @@ export class Standings {
         const answer = await this.#ask(name, { op: 'standing' });
         if (answer instanceof PeerRequestError && !isOfEarlierRelease(answer)) return;
         this.#known.set(name, answer instanceof PeerRequestError ? withoutRegion : standingIn(answer));
+        if (answer instanceof PeerRequestError || answer.readsMarks === true) this.#withoutMarks.delete(name);
+        else this.#withoutMarks.add(name);
         present.add(name);
       }),
     );

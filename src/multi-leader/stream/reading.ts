@@ -47,6 +47,7 @@ export async function confirms(database: Database, end: Position): Promise<boole
 export async function readBatch(database: Database, wish: BatchWish): Promise<ReadBatch> {
   const { after, bytesMax } = wish;
   const end = endOf(database);
+  const { lastEntry } = database;
   const writer = new RowsWriter();
   let sequence = '';
   let rowCount = 0;
@@ -71,7 +72,8 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
   }
   const parts = writer.endPart();
   const reached = positionOf(sequence);
-  const reach = { place: reached.place, sequence, end: reached.place > end.place ? reached : end };
+  const entry = pending === 0 ? lastEntry : undefined;
+  const reach = { place: reached.place, sequence, entry, end: reached.place > end.place ? reached : end };
   const { bytes, hasBodies } = writer;
   return { batch: { after, reach, rows: parts.length, rowCount, pending }, parts, bytes, hasBodies };
 }

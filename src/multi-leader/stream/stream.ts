@@ -95,7 +95,7 @@ export class Stream {
       }
       case 'reached':
         this.#replica(effect.database)
-          .hasCaughtUpWith(effect.sequence)
+          .hasCaughtUpWith(effect.sequence, effect.entry)
           .catch((error: unknown) => {
             // Without this note a roaming client only sees some changes again.
             if (!(error instanceof TercetError)) onDefect(error);

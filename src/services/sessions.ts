@@ -1,0 +1,32 @@
+/** Sessions and repeated writes in databases whose replicas take writes apart from each other; src/sessions implements them. */
+
+import type { Database } from '../database/database.ts';
+import type { DocumentEdit } from '../database/model.ts';
+import type { Mark } from '../replication/session-marks.ts';
+
+export interface Sessions {
+  /** False while a node of this region runs a release that reads only positions in the region's log. */
+  readonly doesRegionReadMarks: boolean;
+  /** A number that is greater than every earlier one. */
+  readonly stamp: () => number;
+  /**
+   * Waits a bounded time until this replica has the data of a mark.
+   * @param wait `for_holders`: also while no node in touch has the data
+   * @returns marks that stand for the same data from now on; undefined: the data is not here
+   */
+  reach(
+    database: Database,
+    mark: Mark,
+    wait: 'for_holders' | 'briefly',
+  ): Promise<readonly Mark[] | undefined>;
+  /** Compares a leaderless replica with the others soon if marks name its feed, so that their session can go on without it. */
+  spread(database: Database, marks: readonly Mark[]): void;
+  /**
+   * Waits a bounded time for the revisions that other nodes have of these documents.
+   * @returns the ids of edits that another node may have made without this one knowing
+   */
+  hearOf(
+    database: Database,
+    edits: readonly Pick<DocumentEdit, 'id' | 'base'>[],
+  ): Promise<ReadonlySet<string>>;
+}
