@@ -72,7 +72,11 @@ let world: IndexWorld;
 const nodeIndexes = new NodeIndexes({
   directory,
   clock: systemClock,
-  databases: { numberOf: (name: string) => world.databases().numberOf(name) } as Databases,
+  databases: {
+    names: (): readonly string[] => [],
+    onUpdate: (_listener) => () => {},
+    numberOf: (name: string) => world.databases().numberOf(name),
+  } as Databases,
 });
 afterAll(async () => {
   await nodeIndexes.close();
