@@ -41,6 +41,8 @@ export const messages = {
   wholeness: { kind: 44, form: 'request', by: 'cluster/wholeness/fill-sources.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */
   dropAnnouncement: { kind: 45, form: 'request', by: 'cluster/wholeness/drops.ts' },
+  /** A node whose disk takes no note of a write asks whether the database still exists at the end of the cluster's log. */
+  dropQuestion: { kind: 46, form: 'request', by: 'cluster/wholeness/drops.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
   replicaInsert: { kind: 48, form: 'request', by: 'leaderless/peer-desk.ts' },

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { openTestDatabases } from '../../database/test-database.ts';
 import { failure } from '../../errors.ts';
+import { noPeers } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { type Drops, openDrops } from './drops.ts';
@@ -16,7 +17,7 @@ async function open({ hasLeader }: { readonly hasLeader: boolean }, store = crea
     store,
     databases,
     inbox: { answer: () => {} },
-    transport: { request: async () => new Uint8Array() },
+    transport: hasLeader ? { request: async () => new Uint8Array() } : noPeers,
     clock: systemClock,
     peers: () => ['n2'],
     readBarrier: () => (hasLeader ? Promise.resolve() : Promise.reject(failure('service_unavailable'))),
@@ -44,11 +45,13 @@ test('a write that no leader has confirmed is kept, also after an announcement a
   expect(restarted.drops.mustKeep('aa')).toBe(true);
 });
 
-test('a write is not acknowledged while the disk refuses its note', async () => {
+test('a write is not acknowledged while the disk refuses its note, unless a peer confirms the database', async () => {
   const disk = { isFull: false };
   const sync = () => (disk.isFull ? Promise.reject(failure('insufficient_storage')) : Promise.resolve());
   const { drops } = await open({ hasLeader: false }, createMemoryStore({ sync }));
+  const inTouch = await open({ hasLeader: true }, createMemoryStore({ sync }));
   disk.isFull = true;
+  await expect(inTouch.drops.acknowledge('aa')).resolves.toBeUndefined();
   for (const _attempt of [1, 2])
     await expect(drops.acknowledge('aa')).rejects.toMatchObject({ error: 'write_outcome_unknown' });
 });

@@ -4,6 +4,7 @@ import type { Databases } from '../../database/databases.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { UnconfirmedWrites } from '../../replication/unconfirmed-writes.ts';
@@ -20,6 +21,8 @@ const announcedMs = 4_000;
 const quietMs = 250;
 const closingMsMax = 500;
 const pollMs = 10;
+/** A write that is stored waits so long for its note, before the node asks its peers. */
+const noteMsMax = 100;
 /** A note shares the fsync of the write that needs it. */
 const withNextWrite = { patienceMs: 5 };
 
@@ -59,6 +62,15 @@ export class Drops {
     this.#writes = writes;
     context.inbox.answer(messages.dropAnnouncement, async (_, bytes) => {
       await this.#hear(Buffer.from(bytes).toString());
+      return new Uint8Array();
+    });
+    context.inbox.answer(messages.dropQuestion, async (_, bytes) => {
+      const identity = Buffer.from(bytes).toString();
+      await context.readBarrier().catch((cause: unknown) => {
+        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+      });
+      if (!this.#isHere(identity) || this.isDue(identity))
+        throw new PeerRefusal('the database is not here, or is being dropped');
       return new Uint8Array();
     });
   }
@@ -101,11 +113,31 @@ export class Drops {
     if (verdict === 'refuse') throw failure('not_found', 'Database does not exist.');
     if (verdict === 'wait' && this.#isClosed) throw failure('write_outcome_unknown', 'The node is closing.');
     if (verdict === 'note') this.#note(identity);
-    const waiting = verdict === 'wait' ? pause(this.#context.clock, pollMs) : this.#storing.get(identity);
-    return waiting?.then(
-      () => this.acknowledge(identity),
-      (cause: unknown) => Promise.reject(onceBegun(cause)),
+    if (verdict === 'wait') return pause(this.#context.clock, pollMs).then(() => this.acknowledge(identity));
+    const storing = this.#storing.get(identity);
+    return storing && this.#noteOrAsk(identity, storing);
+  }
+
+  /**
+   * A quorum may have stored a write although the disk of this node is silent or full. The write then needs no note if a peer finds
+   * the database after a read barrier, because every drop comes after the write.
+   */
+  async #noteOrAsk(identity: string, storing: Promise<void>): Promise<void> {
+    const { peers, transport } = this.#context;
+    const noted = storing.then(() => 'noted' as const);
+    const ask = (peer: string) =>
+      transport.request(peer, messages.dropQuestion.kind, Buffer.from(identity), { timeoutMs: answerMsMax });
+    // The error of the disk is reported below, if no peer helps.
+    const early = await this.#within(
+      noteMsMax,
+      noted.catch(() => undefined),
     );
+    const outcome =
+      early ??
+      (await Promise.any([noted, ...peers().map(ask)]).catch(({ errors }: AggregateError) =>
+        Promise.reject(onceBegun(errors[0])),
+      ));
+    if (outcome === 'noted') await this.acknowledge(identity);
   }
 
   /** Runs on the leader, before it logs the drop. */
