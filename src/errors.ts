@@ -11,8 +11,10 @@ interface ErrorShape {
   readonly reason: string;
 }
 
+const badRequestRow = { status: 400, error: 'bad_request', reason: 'The request could not be understood.' };
+
 const table = {
-  bad_request: { status: 400, error: 'bad_request', reason: 'The request could not be understood.' },
+  bad_request: badRequestRow,
   illegal_docid: { status: 400, error: 'illegal_docid', reason: 'Illegal document id.' },
   illegal_database_name: { status: 400, error: 'illegal_database_name', reason: 'Illegal database name.' },
   invalid_design_doc: {
@@ -189,7 +191,7 @@ const table = {
 } as const satisfies Record<string, ErrorShape>;
 
 export type ErrorCode = keyof typeof table;
-export const errorCodes = Object.keys(table) as readonly ErrorCode[];
+export const errorCodes = /* @__PURE__ */ Object.keys(table) as readonly ErrorCode[];
 
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(table, text);
@@ -212,8 +214,7 @@ export class TercetError extends Error {
   /** After this time another attempt may help. It becomes the answer's `Retry-After`. */
   readonly retryAfterSeconds: number | undefined;
 
-  constructor(code: ErrorCode, reason?: string, details: FailureDetails = {}) {
-    const row = table[code];
+  constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: FailureDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
     this.name = 'TercetError';
     this.code = code;
@@ -227,7 +228,12 @@ export class TercetError extends Error {
 
 /** Makes an error from the table; `reason` replaces the default sentence. */
 export function failure(code: ErrorCode, reason?: string, details?: FailureDetails): TercetError {
-  return new TercetError(code, reason, details);
+  return new TercetError(code, table[code], reason, details);
+}
+
+/** The same as `failure('bad_request', …)`, for code that pages load: their bundles then do without the table. */
+export function badRequest(reason: string): TercetError {
+  return new TercetError('bad_request', badRequestRow, reason);
 }
 
 /**

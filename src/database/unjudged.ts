@@ -3,19 +3,18 @@
  * outcome.
  */
 
-import { TercetError } from '../errors.ts';
+import { failure } from '../errors.ts';
 import type { EditOutcome } from './model.ts';
 
-class Unjudged extends TercetError {
-  constructor() {
-    super('service_unavailable', 'The functions that decide on writes have changed meanwhile; try again.');
-  }
-}
+const error = failure(
+  'service_unavailable',
+  'The functions that decide on writes have changed meanwhile; try again.',
+);
 
 export function unjudged(id: string): EditOutcome {
-  return { kind: 'failed', id, error: new Unjudged() };
+  return { kind: 'failed', id, error };
 }
 
 export function isUnjudged(outcome: EditOutcome): boolean {
-  return outcome.kind === 'failed' && outcome.error instanceof Unjudged;
+  return outcome.kind === 'failed' && outcome.error === error;
 }

@@ -7,7 +7,7 @@
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
  */
 
-import { failure } from '../errors.ts';
+import { badRequest } from '../errors.ts';
 
 const zero = 0x30;
 const shownCharactersMax = 40;
@@ -26,10 +26,7 @@ export class ExactNumber {
 
   /** JSON.stringify cannot write the original text, and any other text would be another number. So it fails. */
   toJSON(): never {
-    throw failure(
-      'bad_request',
-      `The number ${shownNumber(this.text)} has more digits than can be kept here.`,
-    );
+    throw badRequest(`The number ${shownNumber(this.text)} has more digits than can be kept here.`);
   }
 }
 

@@ -13,7 +13,7 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { hasReached, type IndexChange, type IndexedPlace, type IndexFeed } from '../database/index-feed.ts';
 import { documentParts } from '../document/document.ts';
-import { failure, isErrorCode, TercetError } from '../errors.ts';
+import { failure, isErrorCode } from '../errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { Thread, ThreadEnded } from '../runtime/thread.ts';
@@ -460,7 +460,7 @@ function toldFailure(error: unknown): unknown {
   }
   if (error instanceof Error) return error;
   const { code, reason } = error as ToldError;
-  return isErrorCode(code) ? new TercetError(code, reason) : new Error(reason);
+  return isErrorCode(code) ? failure(code, reason) : new Error(reason);
 }
 
 /** Documents that have another revision now, or none. */
