@@ -23,6 +23,7 @@ import { readDocument } from './endpoints/document-reading.ts';
 import { copyDocument, deleteDocument, postDocument, putDocument } from './endpoints/document-writing.ts';
 import { hearGraves } from './endpoints/graves.ts';
 import { metrics } from './endpoints/metrics.ts';
+import { news } from './endpoints/news.ts';
 import { changeNode, showNode } from './endpoints/node-info.ts';
 import { live, ready } from './endpoints/probes.ts';
 import { decideQuarantine, showQuarantine } from './endpoints/quarantine.ts';
@@ -150,6 +151,7 @@ export const routes: Routes = {
         ...server('nobody_asked', { POST: openSession, DELETE: closeSession }),
       ]),
     ],
+    ['_news', server('anyone', { POST: news })],
     ['_backup', server('admin', { GET: backUp })],
     ['_replicate', server('admin', { POST: replicate })],
     ['_scheduler', server('admin', { GET: scheduler })],

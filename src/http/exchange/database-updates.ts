@@ -22,6 +22,7 @@ export class DatabaseUpdates {
   #ordered: DatabaseUpdate[] = [];
   #tidiedLength = 0;
   readonly #listeners = new Set<() => void>();
+  readonly #watchers = new Map<string, Set<(name: string) => void>>();
   readonly #stop: () => void;
   #last = 0;
 
@@ -72,12 +73,23 @@ export class DatabaseUpdates {
     });
   }
 
+  /** Calls back for each update of one database. The returned function stops that. */
+  watch(name: string, watcher: (name: string) => void): () => void {
+    const watchers = this.#watchers.get(name) ?? new Set();
+    this.#watchers.set(name, watchers.add(watcher));
+    return () => {
+      watchers.delete(watcher);
+      if (watchers.size === 0) this.#watchers.delete(name);
+    };
+  }
+
   #record(name: string, kind: DatabaseUpdate['kind']): void {
     this.#last += 1;
     const update = { name, kind, number: this.#last };
     this.#latest.set(name, update);
     if (this.#ordered.push(update) > 2 * this.#tidiedLength + 100) this.#tidy();
     for (const listener of [...this.#listeners]) listener();
+    for (const watcher of this.#watchers.get(name) ?? []) watcher(name);
   }
 
   #tidy(): void {
