@@ -12,6 +12,8 @@ if (process.env.TERCET_PREPARE === 'no') {
   process.stderr.write(
     'tercet: not built, because the packages for development are missing: run "npm install --include=dev".\n',
   );
+  // An installation without them may bring its own build. A package without code must not come about.
+  if (['pack', 'publish'].includes(process.env.npm_command) && existsSync(`${root}src`)) process.exitCode = 1;
 } else {
   const { status } = spawnSync('npm', ['run', '--silent', 'build'], {
     cwd: root,

@@ -183,6 +183,16 @@ it('the command of a checkout that is not built yet is there, and says what to d
   }
 });
 
+it('a fresh clone is not packed without code, and says what is missing', async ({ onTestFinished }) => {
+  const cwd = await mkdtemp(join(tmpdir(), 'tercet-clone-'));
+  onTestFinished(() => rm(cwd, { recursive: true, force: true }));
+  for (const path of ['scripts', 'package.json', 'src/main.ts'])
+    await cp(join(root, path), join(cwd, path), { recursive: true });
+  await expect(execute('npm', ['pack'], { cwd, shell: isWindows })).rejects.toThrow(
+    'npm install --include=dev',
+  );
+});
+
 describe('the lock file', () => {
   interface LockedPackage {
     readonly optionalDependencies?: Readonly<Record<string, string>>;
