@@ -2,7 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
-import { HttpRequests, RequestError, type RequestOptions } from '../client/http-requests.ts';
+import { RequestError } from '../client/client-errors.ts';
+import { HttpRequests, type RequestOptions } from '../client/http-requests.ts';
 import { OptionsError } from '../config.ts';
 import { trusting } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';

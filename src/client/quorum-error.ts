@@ -1,5 +1,7 @@
+import { TercetError } from './client-errors.ts';
+
 /** Fewer replicas than needed have stored a write or answered a read. */
-export class QuorumError extends Error {
+export class QuorumError extends TercetError {
   /**
    * - `partial`: fewer than W replicas have the write on disk, those in `reached`. It is not taken back, and reads
    *   will find it.

@@ -6,7 +6,9 @@
 import type { RevisionPath } from '../document/document.ts';
 import { parseRevision, type Revision } from '../document/revision.ts';
 import type { HeldRevision } from '../leaderless/core/held-revisions.ts';
-import { databasePath, documentPath, type HttpRequests, RequestError } from './http-requests.ts';
+import { isNowhere, RequestError } from './client-errors.ts';
+import type { HttpRequests } from './http-requests.ts';
+import { databasePath, documentPath } from './paths.ts';
 
 /** A document to write. */
 export interface DocumentInput {
@@ -214,11 +216,4 @@ function heldFrom(document: RevisionDocument, from: string): HeldDocument {
 
 function isConflict(error: unknown): boolean {
   return error instanceof RequestError && error.status === 409;
-}
-
-/** Node reports why a connection failed. Browsers do not, so there the outcome stays unknown. */
-export function isNowhere(error: unknown): boolean {
-  if (error instanceof RequestError) return error.writeOutcome === 'did_not_happen';
-  const cause = error instanceof Error ? (error.cause as { code?: unknown } | undefined) : undefined;
-  return cause?.code === 'ECONNREFUSED';
 }

@@ -24,15 +24,9 @@ import {
   type WriteState,
   writeOutcome,
 } from '../leaderless/core/write-coordinator.ts';
-import { RequestError } from './http-requests.ts';
+import { isNowhere, RequestError } from './client-errors.ts';
 import { QuorumError } from './quorum-error.ts';
-import {
-  type DocumentInput,
-  type EditAnswer,
-  isNowhere,
-  type ReplicaCalls,
-  type RevisionDocument,
-} from './replica-calls.ts';
+import type { DocumentInput, EditAnswer, ReplicaCalls, RevisionDocument } from './replica-calls.ts';
 import type { ReplicaGroup } from './replica-group.ts';
 
 export interface ReplicaWritten {

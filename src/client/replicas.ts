@@ -16,7 +16,6 @@
 import { withPlainNumbers } from '../document/exact-number.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { majorityOf } from '../replication/quorum.ts';
-import type { ClientOptions, Stored } from './client.ts';
 import { HttpRequests } from './http-requests.ts';
 import {
   type DocumentInput,
@@ -27,6 +26,8 @@ import {
 import { type ReplicaFault, ReplicaGroup } from './replica-group.ts';
 import { readFromReplicas } from './replica-read.ts';
 import { type ReplicaWritten, writeToReplicas } from './replica-write.ts';
+import type { ClientOptions, Stored } from './shapes.ts';
+import { timerMsMax } from './waiting.ts';
 
 export interface ReplicaSettings {
   /** The number of replicas that must answer a read; default a majority. */
@@ -53,13 +54,14 @@ export interface ReplicaRead<Body> {
 }
 
 const timeoutMsDefault = 5_000;
-/** A timer that is set to more than this fires at once, in browsers and in Node. */
-const timeoutMsMax = 2 ** 31 - 1;
 
-/** The N replicas of leaderless databases, by names of your choice. It opens no connection before the first call. */
+/**
+ * The N replicas of leaderless databases, by names of your choice. It opens no connection before the first call.
+ * @example const carts = connectReplicas({ n1: url1, n2: url2, n3: url3 }).database('carts', { r: 2, w: 2 });
+ */
 export function connectReplicas(
   urls: Readonly<Record<string, string>>,
-  options: ClientOptions = {},
+  options: Pick<ClientOptions, 'credentials' | 'exactNumbers' | 'fetch' | 'headers'> = {},
 ): ReplicasClient {
   const entries = Object.entries(urls);
   if (entries.length === 0) throw new RangeError('There must be a replica.');
@@ -79,13 +81,16 @@ class ReplicasClient {
     this.#exactNumbers = exactNumbers;
   }
 
-  /** The database with this name. It must be leaderless, and these nodes must be its owners. */
+  /**
+   * The database with this name. It must be leaderless, and these nodes must be its owners.
+   * @example const carts = replicas.database<Cart>('carts', { r: 2, w: 2 });
+   */
   database<Body extends object = Record<string, unknown>>(
     name: string,
     settings: ReplicaSettings = {},
   ): ReplicatedDatabase<Body> {
     const { onFault = () => undefined } = settings;
-    const timeoutMs = Math.min(settings.timeoutMs ?? timeoutMsDefault, timeoutMsMax);
+    const timeoutMs = Math.min(settings.timeoutMs ?? timeoutMsDefault, timerMsMax);
     const replicas = [...this.#requests].map(
       ([replica, requests]) => new ReplicaCalls({ name: replica, requests, database: name, timeoutMs }),
     );
@@ -113,6 +118,7 @@ class ReplicatedDatabase<Body extends object> {
    * Writes a new document, or a new revision of the one that `_rev` names.
    * @throws RequestError 409 `conflict`, when a replica has a newer revision
    * @throws QuorumError when fewer than W replicas have the write
+   * @example await carts.put({ _id: 'anna', items: ['bread'] }, { w: 3 });
    */
   put(
     document: Body & DocumentInput,
@@ -121,7 +127,10 @@ class ReplicatedDatabase<Body extends object> {
     return writeToReplicas(this.#group, document, this.#count('w', w));
   }
 
-  /** Deletes a revision: the winner, or a sibling that is no longer needed. @throws the errors of {@link put} */
+  /**
+   * Deletes a revision: the winner, or a sibling that is no longer needed. @throws the errors of {@link put}
+   * @example await carts.remove(sibling);
+   */
   remove(
     { _id, _rev }: Stored,
     { w = this.#settings.w }: { readonly w?: number } = {},
@@ -129,7 +138,10 @@ class ReplicatedDatabase<Body extends object> {
     return writeToReplicas(this.#group, { _id, _rev, _deleted: true }, this.#count('w', w));
   }
 
-  /** The newest revision that R replicas know. @throws QuorumError `unreached` when fewer than R answer */
+  /**
+   * The newest revision that R replicas know. @throws QuorumError `unreached` when fewer than R answer
+   * @example const { document, siblings } = await carts.get('anna');
+   */
   async get(id: string, { r = this.#settings.r }: { readonly r?: number } = {}): Promise<ReplicaRead<Body>> {
     const { readRepair } = this.#settings;
     const wishes = { r: this.#count('r', r), readRepair };
@@ -143,7 +155,10 @@ class ReplicatedDatabase<Body extends object> {
     };
   }
 
-  /** Resolves when the work behind answered calls is over: writes beyond W, and repairs. */
+  /**
+   * Resolves when the work behind answered calls is over: writes beyond W, and repairs.
+   * @example await carts.settled();
+   */
   settled(): Promise<void> {
     return this.#group.settled();
   }

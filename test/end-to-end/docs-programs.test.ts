@@ -12,8 +12,12 @@ import { openHarness, type TestNode, waitUntil } from './harness.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 
 const runFile = promisify(execFile);
-const page = readFileSync(join(root, 'docs', 'client.md'), 'utf8');
-const programs = [...page.matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, program = '']) => program);
+const programsIn = (path: string) =>
+  [...readFileSync(join(root, path), 'utf8').matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(
+    ([, program = '']) => program,
+  );
+/** The programs of a released manual have to keep working. */
+const programs = ['test/fixtures/client-programs-of-35f39a2.txt', 'docs/client.md'].flatMap(programsIn);
 
 const harness = openHarness();
 let directory: string;
@@ -45,6 +49,7 @@ function prepared(program: string): string {
   ]);
   const local = program
     .replaceAll("from 'tercet/client'", "from '../../../src/client/client.ts'")
+    .replaceAll("from 'tercet/testing'", "from '../../../src/testing.ts'")
     .replaceAll("from 'tercet'", "from '../../../src/node.ts'");
   return [...urls].reduce((text, [shown, url]) => text.replaceAll(shown, url), local);
 }

@@ -1,0 +1,87 @@
+/** The errors of the client. Each says whether a write may have happened. */
+
+export type WriteOutcome = 'did_not_happen' | 'unknown';
+
+/** Any failure of a call, apart from an abort and from errors of the program's own functions. */
+export abstract class TercetError extends Error {
+  /**
+   * For writes. After `did_not_happen`, a plain retry is safe. After `unknown`, read the document first, or repeat
+   * the write with the same idempotency key.
+   */
+  abstract readonly writeOutcome: WriteOutcome;
+
+  /** A {@link NoAnswerError} counts too, although it has to extend TypeError. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method, and `this` tells them apart.
+    return super[Symbol.hasInstance](value) || (this === TercetError && value instanceof NoAnswerError);
+  }
+}
+
+/** A refusal, with CouchDB's status, `error` and `reason`. */
+export class RequestError extends TercetError {
+  readonly status: number;
+  readonly error: string;
+  readonly reason: string;
+  readonly writeOutcome: WriteOutcome;
+
+  constructor(status: number, error: string, reason: string, writeOutcome: WriteOutcome) {
+    super(`${status} ${error}: ${reason}`);
+    this.name = 'RequestError';
+    this.status = status;
+    this.error = error;
+    this.reason = reason;
+    this.writeOutcome = writeOutcome;
+  }
+}
+
+/** Another write came first, and this one did not happen. Its `name` is `RequestError`, as for every refusal. */
+export class ConflictError extends RequestError {
+  declare readonly status: 409;
+}
+
+/** The deadline passed, or no address answered. It is a TypeError with the last failure as `cause`, as a failed `fetch` is. */
+export class NoAnswerError extends TypeError implements TercetError {
+  /** `unknown` once a write may have reached a node. */
+  readonly writeOutcome: WriteOutcome;
+
+  constructor(failure: unknown, writeOutcome: WriteOutcome) {
+    const cause = (failure as Error | undefined)?.cause ?? failure;
+    super(`fetch failed: no node answered (${cause ?? 'the deadline passed'})`, { cause });
+    this.name = 'NoAnswerError';
+    this.writeOutcome = writeOutcome;
+  }
+}
+
+/** The client's own refusal of a call that it does not send. */
+export function refusal(reason: string, error = 'bad_request'): RequestError {
+  return new RequestError(400, error, reason, 'did_not_happen');
+}
+
+export function hasStatus(error: unknown, status: number): error is RequestError {
+  return error instanceof RequestError && error.status === status;
+}
+
+/** Whether the same request may succeed later, or at another node. */
+export function isPassing(error: unknown): boolean {
+  return (
+    error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasStatus(error, status))
+  );
+}
+
+/** Whether a failed write is certainly stored nowhere. Node reports why a connection failed; browsers do not. */
+export function isNowhere(error: unknown): boolean {
+  if (error instanceof RequestError) return error.writeOutcome === 'did_not_happen';
+  const cause = error instanceof Error ? (error.cause as { code?: unknown } | undefined) : undefined;
+  return cause?.code === 'ECONNREFUSED' || cause?.code === 'ENOTFOUND';
+}
+
+/** Undefined in place of a 404. With `needsDatabase`, a missing database stays an error. */
+export function unlessMissing<Result>(
+  reading: Promise<Result>,
+  needsDatabase = false,
+): Promise<Result | undefined> {
+  return reading.catch((error) => {
+    if (hasStatus(error, 404) && !(needsDatabase && error.reason.startsWith('Database'))) return undefined;
+    throw error;
+  });
+}

@@ -1,0 +1,211 @@
+/**
+ * Changes and live queries. A live feed reads a batch, hands it to its loop, and reads on from the last sequence, at whichever
+ * node answers. It holds no connection while the loop works.
+ */
+
+import { isPassing, RequestError, refusal, unlessMissing } from './client-errors.ts';
+import { findDocuments, isDesign, rowsOf, type Target } from './lists.ts';
+import type { News } from './news.ts';
+import { documentPath } from './paths.ts';
+import type { Call, Change, ChangesOptions, Doc, Query, Written } from './shapes.ts';
+import { backOffMs, pause } from './waiting.ts';
+
+const batchLengthMax = 262_144;
+const batchRowsMax = 500;
+const liveDocumentsMax = 1_000;
+/** Behind a load balancer, news may come from a node that is ahead of the one that is read. */
+const secondLookMs = 1_000;
+
+/** A change, or the end of an answer. */
+type Row<Body> = Change<Body> | { readonly id?: undefined; readonly last_seq: string };
+
+export async function* followChanges<Body>(
+  target: Target,
+  news: News,
+  options: ChangesOptions,
+): AsyncIterable<Change<Body>> {
+  const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
+  let left = options.limit ?? Infinity;
+  if (!(left >= 0)) throw refusal('limit must be 0 or more.');
+  try {
+    const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
+    const from = { ...options, since: checkpoint?.since ?? options.since };
+    const limit = designs ? options.limit : undefined;
+    for await (const row of live
+      ? liveRows<Body>(target, news, from)
+      : presentRows<Body>(target, from, { limit })) {
+      if (row.id !== undefined && (designs || !isDesign(row.id))) {
+        if (left-- === 0) return;
+        const { doc, ...change } = row;
+        yield { ...(includeDocuments ? row : change), document: row.deleted ? undefined : doc };
+      }
+      await checkpoint?.store(sequenceOf(row));
+      if (left === 0 || signal?.aborted) return;
+    }
+  } catch (error) {
+    if (!signal?.aborted) throw error;
+  }
+}
+
+export async function* followQuery<Body>(
+  target: Target,
+  news: News,
+  query: Query<Body>,
+  call: Call,
+): AsyncIterable<readonly Doc<Body>[]> {
+  const { limit = Infinity, selector = {} } = query;
+  const found = findDocuments(target, { ...query, limit: Math.min(limit, liveDocumentsMax + 1) }, call);
+  // Keeps the connection open from one result to the next.
+  const stop = news.listen(target.database, call.signal, () => undefined);
+  let shown: string | undefined;
+  try {
+    for (;;) {
+      // The sequence is taken first, so a change during the query causes another one.
+      let since = 'now';
+      const { documents } = await persistently(call, async () => {
+        for await (const row of presentRows(target, { ...call, since: 'now' }, {})) since = sequenceOf(row);
+        return found.page();
+      });
+      if (documents.length > liveDocumentsMax)
+        throw refusal(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
+      const revisions = JSON.stringify(documents.map(({ _id, _rev }) => [_id, _rev]));
+      const touching = {
+        $or: [{ _id: { $gt: '' }, ...selector }, { _id: { $in: documents.map(({ _id }) => _id) } }],
+      };
+      if (revisions !== shown) yield documents;
+      shown = revisions;
+      for await (const { id } of liveRows(target, news, {
+        ...call,
+        since,
+        selector: touching,
+        includeDocuments: false,
+      }))
+        if (id !== undefined) break;
+    }
+  } catch (error) {
+    if (!call.signal?.aborted) throw error;
+  } finally {
+    stop();
+  }
+}
+
+/** The changes up to now, or as many as fill `lengthMax`. */
+async function* presentRows<Body>(
+  { calls, database }: Target,
+  { deadlineMs, includeDocuments = true, live = false, selector, signal, since = '0' }: ChangesOptions,
+  parameters: object,
+  lengthMax = Infinity,
+): AsyncIterable<Row<Body>> {
+  const query = {
+    since,
+    include_docs: includeDocuments,
+    filter: selector && '_selector',
+    heartbeat: calls.heartbeatMs({ deadlineMs }),
+    ...parameters,
+  };
+  // A live feed gets the session's writes sooner or later, and must not wait for a node that is gone with one of them.
+  const asking = {
+    database,
+    path: '/_changes',
+    query,
+    body: selector && { selector },
+    deadlineMs,
+    signal,
+    mayBeOld: live,
+  };
+  let room = lengthMax;
+  for await (const [row, length] of rowsOf<Row<Body>>(calls, asking)) {
+    query.since = sequenceOf(row);
+    yield row;
+    room -= length;
+    if (room < 0) return;
+  }
+}
+
+async function* liveRows<Body>(
+  target: Target,
+  news: News,
+  options: ChangesOptions,
+): AsyncIterable<Row<Body>> {
+  const lookMs = 4 * target.calls.heartbeatMs(options);
+  let { since } = options;
+  let limit = batchRowsMax;
+  let hasNews = false;
+  let wake: (() => void) | undefined;
+  const stop = news.listen(target.database, options.signal, () => {
+    hasNews = true;
+    wake?.();
+  });
+  try {
+    for (;;) {
+      const waitMs = hasNews ? Math.min(secondLookMs, lookMs) : lookMs;
+      hasNews = false;
+      // A waiting request with `now` would skip changes when it is repeated.
+      const waiting = !news.isOffered && since !== 'now' && { feed: 'longpoll', timeout: lookMs };
+      const batch: Row<Body>[] = [];
+      await persistently(options, async () => {
+        const from = { ...options, since, live: true };
+        for await (const row of presentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax)) {
+          batch.push(row);
+          since = sequenceOf(row);
+        }
+      });
+      yield* batch;
+      const isOverfull = batch.at(-1)?.id !== undefined;
+      const isAtEnd = !isOverfull && batch.length <= limit;
+      limit = isOverfull ? Math.ceil(batch.length / 2) : Math.min(limit + 1, batchRowsMax);
+      if (!isAtEnd || hasNews || !news.isOffered) continue;
+      await pause(waitMs, options.signal, (end) => {
+        wake = end;
+      });
+    }
+  } finally {
+    stop();
+  }
+}
+
+/** The place of a named feed, in a local document of its database. */
+async function openCheckpoint({ calls, database }: Target, options: ChangesOptions) {
+  const { checkpoint, deadlineMs, live, signal } = options;
+  const asking = {
+    database,
+    path: `/${documentPath(`_local/checkpoint-${checkpoint}`)}`,
+    deadlineMs,
+    mayBeOld: true,
+  };
+  const run = <Result>(work: () => Promise<Result>) => (live ? persistently(options, work) : work());
+  let stored = await run(() =>
+    unlessMissing(calls.json<{ _rev: string; since: string }>({ ...asking, signal })),
+  );
+  return {
+    since: stored?.since,
+    async store(since: string): Promise<void> {
+      if (since === stored?.since) return;
+      // A worker that is stopped during a change has finished that change, so its place is still stored.
+      const writing = {
+        ...asking,
+        method: 'PUT',
+        body: { ...stored, since },
+        signal: signal?.aborted ? undefined : signal,
+      };
+      const { rev } = await run(() => calls.json<Written>({ ...writing, write: 'idempotent' }));
+      stored = { _rev: rev, since };
+    },
+  };
+}
+
+/** Outlasts every trouble of lines and nodes. */
+async function persistently<Result>({ signal }: Call, work: () => Promise<Result>): Promise<Result> {
+  for (let round = 3; ; round++) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!isPassing(error) && !(error instanceof RequestError && error.status >= 500)) throw error;
+    }
+    await pause(backOffMs(round), signal);
+  }
+}
+
+function sequenceOf(row: Row<unknown>): string {
+  return row.id === undefined ? row.last_seq : row.seq;
+}

@@ -1,0 +1,102 @@
+/** Answers with many documents. A list that breaks goes on behind its last row, and never ends early without an error. */
+
+import { type Asking, type Calls, linesOf } from './calls.ts';
+import type { Call, Doc, Found, ListOptions, Page, Query } from './shapes.ts';
+
+/** One database, as the functions of the client reach it. */
+export interface Target {
+  readonly calls: Calls;
+  readonly database: string;
+}
+
+const pageDocuments = 200;
+
+/**
+ * The rows of `_all_docs` or `_changes` with their lengths. Each row is a line. The members behind the rows come last, as one
+ * more row. Only rows that pass `isNew` count as progress, so a list that always breaks at one place meets its deadline.
+ */
+export function rowsOf<Row>(
+  calls: Calls,
+  asking: Asking,
+  isNew = (_row: Row) => true,
+): AsyncIterable<readonly [Row, number]> {
+  return calls.items({ ...asking, isLong: true }, async function* (chunks) {
+    let tail = '';
+    for await (const line of linesOf(chunks)) {
+      if (tail !== '' || line.startsWith(']')) tail += line;
+      else if (/^{"(id|seq)":/.test(line)) {
+        const row = calls.parse<Row>(line.replace(/,\r?$/, ''));
+        if (isNew(row)) yield [row, line.length] as const;
+      }
+    }
+    // This fails if the answer lacks its end.
+    yield [calls.parse<Row>(`{"rows":[${tail}`), 0] as const;
+  });
+}
+
+export async function* allDocuments<Body>(
+  { calls, database }: Target,
+  options: ListOptions,
+): AsyncIterable<Doc<Body>> {
+  const {
+    deadlineMs,
+    designs = !calls.options.strict,
+    endKey,
+    inclusiveEnd,
+    signal,
+    startKey,
+    ...rest
+  } = options;
+  const query = {
+    startkey: JSON.stringify(startKey),
+    endkey: JSON.stringify(endKey),
+    inclusive_end: inclusiveEnd,
+    ...rest,
+    include_docs: true,
+    // The node would count design documents too.
+    ...(!designs && { skip: undefined, limit: undefined }),
+  };
+  let toSkip = designs ? 0 : (rest.skip ?? 0);
+  let left = rest.limit ?? Infinity;
+  let last: string | undefined;
+  const asking = { database, path: '/_all_docs', query, deadlineMs, signal };
+  const rows = rowsOf<{ id?: string; doc: Doc<Body> }>(calls, asking, ({ id }) => id !== last);
+  for await (const [{ doc, id }] of rows) {
+    if (id === undefined) continue;
+    last = id;
+    // `skip=1` would miss a row if the last one was deleted meanwhile. The limit has room for that row's second coming.
+    Object.assign(query, { startkey: JSON.stringify(id), skip: undefined });
+    if ((!designs && isDesign(id)) || toSkip-- > 0) continue;
+    if (left-- > 0) yield doc;
+    if (left <= 0 && (!designs || left < 0)) return;
+  }
+}
+
+export function isDesign(id: string): boolean {
+  return id.startsWith('_design/');
+}
+
+export function findDocuments<Body>(
+  { calls, database }: Target,
+  query: Query<Body>,
+  call: Call,
+): Found<Body> {
+  async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
+    const body = { selector: {}, ...query, limit, after: undefined, bookmark: after };
+    const asking = { ...call, database, path: '/_find', body, isLong: true };
+    const { bookmark, docs } = await calls.json<{ docs: Doc<Body>[]; bookmark: string }>(asking);
+    return { documents: docs, next: docs.length < limit ? undefined : bookmark };
+  }
+  return {
+    page: () => page(query.limit ?? pageDocuments, query.after),
+    async *[Symbol.asyncIterator]() {
+      let { after, limit = Infinity } = query;
+      do {
+        const { documents, next } = await page(Math.min(limit, pageDocuments), after);
+        yield* documents;
+        limit -= documents.length;
+        after = next;
+      } while (after !== undefined && limit > 0);
+    },
+  };
+}

@@ -1,0 +1,59 @@
+/** Pauses and deadlines. */
+
+import { NoAnswerError } from './client-errors.ts';
+import type { Call } from './shapes.ts';
+
+/** A timer that is set to more than this fires at once, in browsers and in Node. */
+export const timerMsMax = 2 ** 31 - 1;
+
+const abortListeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Any number of calls may share a signal, and Node warns of more than ten listeners. The returned function stops listening. */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+  const listeners = (signal && abortListeners.get(signal)) ?? new Set();
+  if (signal && !abortListeners.has(signal)) {
+    abortListeners.set(signal, listeners);
+    signal.addEventListener('abort', () => {
+      for (const each of listeners) each();
+    });
+  }
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+/** Resolves after the time, or when `listen` calls back. Rejects with the signal's reason. */
+export function pause(ms: number, signal?: AbortSignal, listen?: (wake: () => void) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const wake = () => {
+      clearTimeout(timer);
+      stop();
+      if (signal?.aborted) reject(signal.reason);
+      else resolve();
+    };
+    const timer = setTimeout(wake, Math.max(0, Math.min(ms, timerMsMax)));
+    const stop = onAbort(signal, wake);
+    listen?.(wake);
+  });
+}
+
+/** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
+export async function within<Result>(
+  promise: Promise<Result>,
+  { deadlineMs, signal }: TimeLeft,
+): Promise<Result> {
+  let isSettled = false;
+  const settled = Promise.allSettled([promise]).then(() => {
+    isSettled = true;
+  });
+  await pause(deadlineMs, signal, (wake) => settled.then(wake));
+  if (!isSettled) throw new NoAnswerError(undefined, 'did_not_happen');
+  return promise;
+}
+
+export type TimeLeft = Call & { readonly deadlineMs: number };
+
+/** A growing pause. It is random, so that clients which failed together do not return together. */
+export function backOffMs(round: number): number {
+  return Math.min(1_000, 20 * 2 ** round) * (0.5 + Math.random());
+}

@@ -1,0 +1,41 @@
+/** The client as bundlers, compilers and editors see it. */
+
+import { readFileSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
+import { expect, expectTypeOf, it } from 'vitest';
+import type { Database, Id, Query, Rev } from '../../src/client/client.ts';
+import { pageBundle } from './page-bundle.ts';
+
+it.each([
+  ["{ connect } from './src/client/client.ts'", 9],
+  ["* from './src/client/client.ts'", 17],
+  ["* from './src/client/react.ts'", 0.5],
+])('%s is at most %d KB gzipped', (names, kilobytes) => {
+  const code = pageBundle(`export ${names}`, { minify: true, format: 'esm', external: ['react'] });
+  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(kilobytes * 1_024);
+  expect(code.includes('invalid_design_doc'), "has the node's table of errors").toBe(false);
+});
+
+it('has types that tell ids from revisions, and know the fields of a document', () => {
+  type Notes = Database<{ text: string }>;
+  expectTypeOf<string>().toExtend<Id & Rev>();
+  expectTypeOf<Rev>().not.toExtend<Parameters<Notes['get']>[0]>();
+  expectTypeOf<{ _id: Id; _rev: Id }>().not.toExtend<Parameters<Notes['remove']>[0]>();
+  expectTypeOf<[{ _id: Id; _rev: Rev; _deleted: true }]>().toExtend<Parameters<Notes['bulk']>[0]>();
+  expectTypeOf<{ sort: ['txet'] }>().not.toExtend<Query<{ text: string }>>();
+});
+
+it.each(['client', 'database-client', 'react', 'replicas'])(
+  'shows an example for each function of %s.ts',
+  (name) => {
+    const source = readFileSync(new URL(`../../src/client/${name}.ts`, import.meta.url), 'utf8');
+    const functions = [
+      ...source.matchAll(/^(?:export function | {2}(?:async |get )?)(?!constructor|useEffect)(\w+)[(<]/gm),
+    ];
+    const bare = functions.filter(
+      ({ index }) => !source.slice(source.lastIndexOf('\n\n', index), index).includes('@example'),
+    );
+    expect(functions).not.toEqual([]);
+    expect(bare.map(([, called]) => called)).toEqual([]);
+  },
+);
