@@ -13,7 +13,7 @@ import type { Settled } from '../src/log/group/driver.ts';
 import type { CommitOperations } from '../src/log/group/driver-log.ts';
 import type { Entry } from '../src/log/group/raft/entry.ts';
 import type { KeyRange, Operation, Entry as StoredPair } from '../src/store/store.ts';
-import { type AppliedState, decodeCommand } from './commands.ts';
+import { type AppliedState, decodeCommand, traceDocument } from './commands.ts';
 import { absent } from './history.ts';
 
 const encoder = new TextEncoder();
@@ -109,6 +109,13 @@ function applyEntries(
     if (entry.body.kind === 'epoch') epochTerm = entry.term;
     if (entry.body.kind !== 'data') continue;
     const command = decodeCommand(entry.body.data);
+    if (command.kind === 'transaction') {
+      for (const document of [...command.writes, traceDocument(command.value)]) {
+        documents.set(document, command.value);
+        operations.push(put(`d${document}`, command.value));
+      }
+      continue;
+    }
     const { document, value } = command;
     if (command.kind === 'recovered') {
       // A value that is recovered twice changes nothing.

@@ -13,6 +13,7 @@ import { entriesBetween } from '../src/log/group/raft/log.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { Raft } from '../src/log/group/raft/state.ts';
 import type { Core, NodeId } from '../src/replication/strategy.ts';
+import { decideTransaction, type lockedIds } from '../src/replication/transaction.ts';
 import { majorityMatch } from './replica.ts';
 
 type RaftCore = Core<RaftEvent, RaftEffect>;
@@ -22,6 +23,8 @@ export interface Canary {
   readonly logWrite?: (write: LogWrite) => LogWrite;
   readonly onRestart?: (durable: DurableState) => DurableState;
   readonly joiningStep?: (step: JoiningStep, node: NodeId, raft: Raft) => JoiningStep;
+  readonly decideTransaction?: typeof decideTransaction;
+  readonly lockedIds?: typeof lockedIds;
   /** The disk says that a batch is durable before it is. */
   readonly tellsBeforeSync?: boolean;
   /** Linearizable reads are answered from the state that this node has applied. */
@@ -62,6 +65,27 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     explanation: 'the disk says that a batch is durable before it is',
     canary: { tellsBeforeSync: true },
     profile: 'crash',
+    seedsMax: 3,
+  },
+  'unchecked-read': {
+    explanation: 'a transaction does not check one of its reads',
+    canary: {
+      decideTransaction: (facts) =>
+        decideTransaction({ ...facts, reads: new Map([...facts.reads].slice(1)) }),
+    },
+    profile: 'transactions',
+    seedsMax: 3,
+  },
+  'unlocked-read': {
+    explanation: 'a transaction locks only the documents that it writes',
+    canary: { lockedIds: (_reads, written) => written },
+    profile: 'transactions',
+    seedsMax: 10,
+  },
+  'repetition-as-new': {
+    explanation: 'the leader does not recognise a repeated transaction',
+    canary: { decideTransaction: (facts) => decideTransaction({ ...facts, traces: [] }) },
+    profile: 'transactions',
     seedsMax: 3,
   },
   'vote-forgotten': {

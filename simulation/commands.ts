@@ -5,6 +5,7 @@ import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 
 export type Command =
   | WriteCommand
+  | { readonly kind: 'transaction'; readonly writes: readonly string[]; readonly value: number }
   /** A write that left the log of a deposed leader is recovered: as the current value, or as a branch. */
   | (Omit<WriteCommand, 'kind' | 'isToldEarly'> & {
       readonly kind: 'recovered';
@@ -19,6 +20,11 @@ export interface WriteCommand {
   readonly value: number;
   /** Whether its client may get an answer before the write is committed. */
   readonly isToldEarly: boolean;
+}
+
+/** Simulated documents have no histories. So a transaction also writes this document, by which its repetition is recognised. */
+export function traceDocument(value: number): string {
+  return `made-${value}`;
 }
 
 /** The whole state of a replica. */

@@ -87,6 +87,28 @@ export interface ReadRecord {
 
 export type ClientRecord = WriteRecord | ReadRecord;
 
+/** Gives all documents of `writes` a unique value, if all those of `reads` have the values named there. */
+export interface Transaction {
+  readonly reads: ReadonlyMap<string, number>;
+  readonly writes: readonly string[];
+  readonly value: number;
+}
+
+export interface TransactionResult {
+  readonly kind: 'committed' | 'conflict';
+  /** As in WriteResult. */
+  readonly index: LogIndex;
+  readonly lineage: number;
+}
+
+/** A transaction with all its repetitions. */
+export interface TransactionRecord extends Transaction {
+  readonly client: string;
+  readonly invokedAt: number;
+  /** Undefined: the outcome is open. */
+  readonly result: (TransactionResult & { readonly at: number }) | undefined;
+}
+
 /** A write that took effect, in the one order of writes. */
 export interface AppliedWrite {
   readonly index: LogIndex;

@@ -57,6 +57,8 @@ export interface Profile {
   readonly isSwarm: boolean;
   /** How much faster or slower a node's clock may run, in millionths. */
   readonly driftMillionthsMax: number;
+  /** The number of further clients, which send transactions. Default 0. */
+  readonly transactionClients?: number;
 }
 
 const usual = { gapMsMin: 30, gapMsMax: 1_200, isSwarm: false, driftMillionthsMax: 200 };
@@ -66,6 +68,12 @@ const profiles: Readonly<Record<string, Profile>> = {
     ...usual,
     faults: faultKinds.filter((kind) => !ownStories.includes(kind)),
     isSwarm: true,
+  },
+  transactions: {
+    ...usual,
+    faults: faultKinds.filter((kind) => !ownStories.includes(kind)),
+    isSwarm: true,
+    transactionClients: 4,
   },
   calm: { ...usual, faults: [], driftMillionthsMax: 0 },
   network: { ...usual, faults: ['cut_link', 'partition', 'isolate_leader', 'bad_links'] },

@@ -46,11 +46,20 @@ import type { Clock, Random } from '../src/runtime/ports.ts';
 import { Application } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
 import type { AppliedState, NodeMessage } from './commands.ts';
+import type { Transaction } from './history.ts';
 import { type KnownMembership, knownMembership } from './known-memberships.ts';
 import { ReadDesk } from './read-desk.ts';
-import type { Answer, ReadAnswer, ReadRequest, WriteAnswer, WriteRequest } from './requests.ts';
+import type {
+  Answer,
+  ReadAnswer,
+  ReadRequest,
+  TransactionAnswer,
+  WriteAnswer,
+  WriteRequest,
+} from './requests.ts';
+import { TransactionDesk } from './transaction-desk.ts';
 import { TransferDesk } from './transfer-desk.ts';
-import { WriteDesk } from './write-desk.ts';
+import { WriteDesk, type WriteDeskPorts } from './write-desk.ts';
 
 export interface ReplicaSettings {
   readonly raft: RaftOptions;
@@ -100,6 +109,7 @@ export class Replica {
   readonly #application: Application;
   readonly #log: DriverLog;
   readonly #writes: WriteDesk;
+  readonly #transactions: TransactionDesk;
   readonly #reads: ReadDesk;
   readonly #transfers: TransferDesk;
   /** Callbacks for recovered writes, called once when they are committed. */
@@ -134,7 +144,8 @@ export class Replica {
         failed: ports.failed,
       },
     });
-    this.#writes = this.#createWriteDesk();
+    this.#writes = new WriteDesk(this.#writePorts());
+    this.#transactions = new TransactionDesk(this.#writePorts(), canary);
     this.#reads = this.#createReadDesk();
     this.#transfers = this.#createTransferDesk();
   }
@@ -165,6 +176,10 @@ export class Replica {
 
   write(request: WriteRequest, answer: Answer<WriteAnswer>): void {
     this.#writes.write(request, answer);
+  }
+
+  transact(transaction: Transaction, answer: Answer<TransactionAnswer>): void {
+    this.#transactions.transact(transaction, answer);
   }
 
   read(request: ReadRequest, answer: Answer<ReadAnswer>): void {
@@ -275,6 +290,7 @@ export class Replica {
 
   #afterApply(): void {
     this.#writes.applied();
+    this.#transactions.applied();
     this.#reads.applied();
     this.#transfers.applied();
     const through = this.#application.index();
@@ -285,6 +301,7 @@ export class Replica {
   }
 
   #notice(notice: RaftNotice): void {
+    this.#transactions.hear(notice);
     switch (notice.kind) {
       case 'proposal_logged':
         return this.#writes.logged(notice.id, notice.position.index);
@@ -323,9 +340,9 @@ export class Replica {
     if (notice.role !== 'leader') this.#writes.deposed();
   }
 
-  #createWriteDesk(): WriteDesk {
+  #writePorts(): WriteDeskPorts {
     const { self, ports, canary } = this.#start;
-    return new WriteDesk({
+    return {
       self,
       propose: (id, data, ack) => this.#driver.request({ kind: 'propose', proposals: [{ id, data, ack }] }),
       nextId: () => this.#takeId(),
@@ -338,7 +355,7 @@ export class Replica {
       durableOn: ports.durableOn,
       lineage: () => this.#raft.lineage,
       letsLateWritesWin: canary.letsLateWritesWin === true,
-    });
+    };
   }
 
   #createReadDesk(): ReadDesk {

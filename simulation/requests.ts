@@ -1,7 +1,7 @@
 /** The requests of clients to a simulated node, and its answers. */
 
 import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
-import type { AckPromise, ReadLevel } from './history.ts';
+import type { AckPromise, ReadLevel, TransactionResult } from './history.ts';
 
 export interface WriteRequest {
   readonly document: string;
@@ -24,6 +24,10 @@ export type WriteAnswer =
   | { readonly kind: 'conflict'; readonly index: number; readonly lineage: number }
   | { readonly kind: 'refused'; readonly leader: string | undefined }
   | { readonly kind: 'unknown' };
+
+export type TransactionAnswer =
+  | TransactionResult
+  | { readonly kind: 'try_again'; readonly leader: string | undefined };
 
 export interface ReadRequest {
   readonly document: string;

@@ -14,7 +14,7 @@ import type { Canary } from './canaries.ts';
 import { checkConvergence } from './checkers/convergence.ts';
 import { checkDurability } from './checkers/durability.ts';
 import { checkLateWrites } from './checkers/late-writes.ts';
-import { checkLinearizability } from './checkers/linearizability.ts';
+import { checkLinearizability, checkTransactions } from './checkers/linearizability.ts';
 import { checkLeaderDisk, checkLiveness } from './checkers/liveness.ts';
 import { checkSessions } from './checkers/session.ts';
 import { Cluster } from './cluster.ts';
@@ -24,6 +24,7 @@ import { Nemesis } from './nemesis.ts';
 import { Operator } from './operator.ts';
 import { drawFaults, type FaultKind, type Profile } from './profiles.ts';
 import type { ReplicaSettings } from './replica.ts';
+import { TransactionClient } from './transaction-client.ts';
 import { Workload } from './workload.ts';
 import { microsecondsOf, World } from './world.ts';
 
@@ -67,6 +68,7 @@ interface Running {
   readonly operator: Operator;
   readonly workload: Workload;
   readonly nemesis: Nemesis;
+  readonly transacting: readonly TransactionClient[];
 }
 
 export function run(options: RunOptions): RunResult {
@@ -107,7 +109,11 @@ function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
     thinkMsMax: random.pick([20, 60, 200]),
   });
   const nemesis = new Nemesis({ world, cluster, operator, profile, faults, canary });
-  return { world, cluster, operator, workload, nemesis };
+  const transacting = Array.from(
+    { length: profile.transactionClients ?? 0 },
+    (_, at) => new TransactionClient(`x${at + 1}`, workload),
+  );
+  return { world, cluster, operator, workload, nemesis, transacting };
 }
 
 /** Small random limits for each run, so that rare situations of production are frequent here. */
@@ -132,10 +138,14 @@ export function settingsFrom(world: World, faults: readonly FaultKind[]): Replic
   };
 }
 
-function runPhases({ world, cluster, operator, workload, nemesis }: Running, seconds: number): Violation[] {
+function runPhases(
+  { world, cluster, operator, workload, nemesis, transacting }: Running,
+  seconds: number,
+): Violation[] {
   cluster.start();
   operator.start();
   workload.start();
+  for (const client of transacting) client.think();
   nemesis.start();
   world.runUntil(microsecondsOf(seconds * 1_000));
   const hasMajority = () => cluster.isMajority(cluster.nodes.map(({ id }) => id));
@@ -161,6 +171,9 @@ function runPhases({ world, cluster, operator, workload, nemesis }: Running, sec
   return [
     ...cluster.fencing.finish(records),
     ...checkLinearizability(records),
+    ...checkTransactions(
+      cluster.truth().bindingTransactions(transacting.flatMap((client) => client.records)),
+    ),
     ...checkDurability({ records, applied, recovered: cluster.recoveredValues() }),
     ...checkSessions({ records, applied }),
     ...checkLateWrites(applied),

@@ -210,6 +210,10 @@ export class SimulatedNode {
     return this.#isUp;
   }
 
+  transact(...asked: Parameters<Replica['transact']>): void {
+    if (this.#isUp) this.#enter(() => this.#replica?.transact(...asked));
+  }
+
   read(request: ReadRequest, answer: Answer<ReadAnswer>): boolean {
     if (this.#isUp) this.#enter(() => this.#replica?.read(request, answer));
     return this.#isUp;

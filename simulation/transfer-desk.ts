@@ -143,14 +143,16 @@ export class TransferDesk {
    * it.
    */
   #isOwed(entry: Entry): boolean {
-    return writeOf(entry)?.isToldEarly === true || entry.term < this.#ports.raft.lineage;
+    const write = writeOf(entry);
+    return write !== undefined && (write.isToldEarly || entry.term < this.#ports.raft.lineage);
   }
 }
 
-/** The write inside of an entry, which may be a recovered one itself. */
+/** The write inside of an entry, which may be a recovered one itself. A transaction is never recovered. */
 function writeOf({ body }: Entry): WriteCommand | undefined {
   if (body.kind !== 'data') return undefined;
   const command = decodeCommand(body.data);
+  if (command.kind === 'transaction') return undefined;
   if (command.kind === 'write') return command;
   const { document, expected, value } = command;
   return { kind: 'write', document, expected, value, isToldEarly: true };

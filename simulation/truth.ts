@@ -10,7 +10,7 @@
  */
 
 import type { Command } from './commands.ts';
-import type { AppliedWrite, ClientRecord } from './history.ts';
+import type { AppliedWrite, ClientRecord, TransactionRecord } from './history.ts';
 
 export interface Forced {
   /** The time at which a node first led by it. */
@@ -50,7 +50,7 @@ export class Truth {
   writes(): AppliedWrite[] {
     const came = new Set<number>();
     return this.#kept().flatMap(({ index, command }): AppliedWrite[] => {
-      if (command === undefined) return [];
+      if (command === undefined || command.kind === 'transaction') return [];
       const { document, expected, value } = command;
       const isLate = command.kind === 'recovered';
       // A write that is recovered a second time changes nothing.
@@ -89,6 +89,22 @@ export class Truth {
       const isOfAge = record.kind === 'read' && (record.level === 'eventual' || record.level === 'session');
       if (isWithin && (isOfAge || result.at < forced.at)) return record;
       return { ...record, result: { kind: 'refused', at: result.at } } as ClientRecord;
+    });
+  }
+
+  /** Does the same as {@link binding} for transactions. One that was given up is left out, so it must show no effect. */
+  bindingTransactions(records: readonly TransactionRecord[]): readonly TransactionRecord[] {
+    const forced = this.#forced;
+    const places = new Map(this.#kept().map(({ command, index }) => [command?.value, index]));
+    return records.flatMap((record) => {
+      const { result, value, writes } = record;
+      if (forced === undefined || result === undefined || result.lineage >= forced.lineage) return record;
+      const binds =
+        result.kind === 'committed' && writes.length > 0
+          ? (places.get(value) ?? Number.POSITIVE_INFINITY) <= Math.min(result.index, forced.index)
+          : result.index < Math.min(forced.index, this.#partedAt) && result.at < forced.at;
+      if (binds) return record;
+      return places.has(value) ? { ...record, result: undefined } : [];
     });
   }
 

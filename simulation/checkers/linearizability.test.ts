@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { absent, type ClientRecord } from '../history.ts';
+import { absent, type ClientRecord, type TransactionRecord } from '../history.ts';
 import { SeededRandom } from '../random.ts';
-import { checkLinearizability } from './linearizability.ts';
+import { checkLinearizability, checkTransactions } from './linearizability.ts';
 import { conflict, read, unanswered, write } from './test-records.ts';
 
 const good: Record<string, readonly ClientRecord[]> = {
@@ -120,3 +120,22 @@ function historyOfVariable(random: SeededRandom): ClientRecord[] {
   }
   return records;
 }
+
+describe('several documents at once', () => {
+  function committed(value: number, reads: Record<string, number>, writes: string[]): TransactionRecord {
+    const result = { kind: 'committed', at: 10, index: 0, lineage: 0 } as const;
+    return { client: 'c', invokedAt: 0, reads: new Map(Object.entries(reads)), writes, value, result };
+  }
+
+  it.each([
+    ['a whole transaction', 0, [committed(2, { a: 1, b: 1 }, []), committed(1, {}, ['a', 'b'])]],
+    ['half a transaction', 1, [committed(2, { a: 1, b: absent }, []), committed(1, {}, ['a', 'b'])]],
+    [
+      'two that each miss the write of the other',
+      1,
+      [committed(1, { a: absent }, ['b']), committed(2, { b: absent }, ['a'])],
+    ],
+  ])('finds in %s so many violations: %i', (_, count, records) => {
+    expect(checkTransactions(records)).toHaveLength(count);
+  });
+});

@@ -16,29 +16,36 @@
  * the weaker levels, which session.ts checks, and refused writes. A refused value that a read shows all the same fits no order.
  */
 
-import { absent, type ClientRecord, never, type Violation, type WriteRecord } from '../history.ts';
+import {
+  absent,
+  type ClientRecord,
+  never,
+  type TransactionRecord,
+  type Violation,
+  type WriteRecord,
+} from '../history.ts';
 
-interface Placeable {
-  readonly record: ClientRecord;
+interface Placeable<Value> {
+  readonly shown: () => string;
   readonly calledAt: number;
   readonly answeredAt: number;
   /** The value after the operation. Undefined: its answer does not fit the value before. */
-  readonly step: (value: number) => number | undefined;
+  readonly step: (value: Value) => Value | undefined;
 }
 
-interface Operations {
+interface Operations<Value> {
   /** Sorted by time of call. */
-  readonly required: readonly Placeable[];
-  readonly optional: readonly Placeable[];
+  readonly required: readonly Placeable<Value>[];
+  readonly optional: readonly Placeable<Value>[];
 }
 
-interface Search {
-  readonly operations: Operations;
-  readonly placed: Set<Placeable>;
+interface Search<Value> {
+  readonly operations: Operations<Value>;
+  readonly placed: Set<Placeable<Value>>;
   readonly tried: Set<string>;
   steps: number;
   /** The longest order that was found, and its value, for the report. */
-  best: { readonly placed: number; readonly value: number; readonly stuckAt: readonly Placeable[] };
+  best: { readonly placed: number; readonly value: Value; readonly stuckAt: readonly Placeable<Value>[] };
 }
 
 const stepsMax = 3_000_000;
@@ -48,31 +55,62 @@ export function checkLinearizability(records: readonly ClientRecord[]): Violatio
   const documents = [...new Set(records.map((record) => record.document))].sort();
   return documents.flatMap((document) => {
     const own = records.filter((record) => record.document === document);
-    return checkDocument(document, operationsOf(own));
+    return findOrder(document, operationsOf(own), absent);
   });
 }
 
-function checkDocument(document: string, operations: Operations): Violation[] {
-  const search: Search = {
+/** Transactions tie their documents together, so the variable holds the values of all of them. */
+export function checkTransactions(records: readonly TransactionRecord[]): Violation[] {
+  const documents = [...new Set(records.flatMap(({ reads, writes }) => [...reads.keys(), ...writes]))].sort();
+  const required: Placeable<readonly number[]>[] = [];
+  const optional: Placeable<readonly number[]>[] = [];
+  for (const { client, invokedAt, reads, result, value, writes } of records.toSorted(
+    (a, b) => a.invokedAt - b.invokedAt,
+  )) {
+    const step = (values: readonly number[]) => {
+      const fits = [...reads].every(([document, read]) => values[documents.indexOf(document)] === read);
+      if (result?.kind === 'conflict') return fits ? undefined : values;
+      return fits
+        ? documents.map((document, at) => (writes.includes(document) ? value : values[at]!))
+        : undefined;
+    };
+    const shown = () =>
+      `${client} reads ${[...reads].map((read) => read.join('='))}, writes ${value} to ${writes}: ${result?.kind ?? 'no answer'}`;
+    (result === undefined ? optional : required).push({
+      shown,
+      step,
+      calledAt: invokedAt,
+      answeredAt: result?.at ?? never,
+    });
+  }
+  return findOrder<readonly number[]>(
+    documents.join(),
+    { required, optional },
+    documents.map(() => absent),
+  );
+}
+
+function findOrder<Value>(document: string, operations: Operations<Value>, initial: Value): Violation[] {
+  const search: Search<Value> = {
     operations,
     placed: new Set(),
     tried: new Set(),
     steps: 0,
-    best: { placed: -1, value: absent, stuckAt: [] },
+    best: { placed: -1, value: initial, stuckAt: [] },
   };
-  const found = place(search, 0, absent);
+  const found = place(search, 0, initial);
   if (found) return [];
   const { placed, value, stuckAt } = search.best;
   const why =
     search.steps > stepsMax
       ? `${stepsMax} steps did not suffice to find an order`
       : `no order explains the answers: after ${placed} of ${operations.required.length} operations ` +
-        `the value is ${value}, and none of these fits: ${stuckAt.map(({ record }) => render(record)).join('; ')}`;
+        `the value is ${value}, and none of these fits: ${stuckAt.map(({ shown }) => shown()).join('; ')}`;
   return [{ checker: 'linearizability', message: `${document}: ${why}` }];
 }
 
 /** Places the remaining operations. All of `required` before `start` are placed already. */
-function place(search: Search, start: number, value: number): boolean {
+function place<Value>(search: Search<Value>, start: number, value: Value): boolean {
   const { required } = search.operations;
   let first = start;
   while (first < required.length && search.placed.has(required[first]!)) first += 1;
@@ -97,8 +135,8 @@ function place(search: Search, start: number, value: number): boolean {
  * Operations that were called before the first answer among the remaining required ones. The earliest answer comes first,
  * because it is most often the right one.
  */
-function candidatesFrom({ operations, placed }: Search, first: number): Placeable[] {
-  const candidates: Placeable[] = [];
+function candidatesFrom<Value>({ operations, placed }: Search<Value>, first: number): Placeable<Value>[] {
+  const candidates: Placeable<Value>[] = [];
   let deadline = never;
   for (let index = first; index < operations.required.length; index += 1) {
     const operation = operations.required[index]!;
@@ -116,9 +154,9 @@ function candidatesFrom({ operations, placed }: Search, first: number): Placeabl
   return possible;
 }
 
-function isNew({ operations, placed, tried }: Search, first: number, value: number): boolean {
+function isNew<Value>({ operations, placed, tried }: Search<Value>, first: number, value: Value): boolean {
   const { required, optional } = operations;
-  const parts: number[] = [first, value];
+  const parts: (number | Value)[] = [first, value];
   let left = placed.size - first;
   for (let index = 0; index < optional.length && left > 0; index += 1) {
     if (!placed.has(optional[index]!)) continue;
@@ -136,33 +174,33 @@ function isNew({ operations, placed, tried }: Search, first: number, value: numb
   return true;
 }
 
-function operationsOf(records: readonly ClientRecord[]): Operations {
-  const required: Placeable[] = [];
-  const optional: Placeable[] = [];
+function operationsOf(records: readonly ClientRecord[]): Operations<number> {
+  const required: Placeable<number>[] = [];
+  const optional: Placeable<number>[] = [];
   for (const record of records) {
     if (record.kind === 'read') {
       if (record.level !== 'linearizable' || record.result.kind !== 'answered') continue;
       const { value: seen, at } = record.result;
       const step = (value: number) => (value === seen ? value : undefined);
-      required.push({ record, calledAt: record.invokedAt, answeredAt: at, step });
+      required.push({ shown: () => render(record), calledAt: record.invokedAt, answeredAt: at, step });
     } else {
       addWrite(record, required, optional);
     }
   }
-  const byCall = (left: Placeable, right: Placeable) => left.calledAt - right.calledAt;
+  const byCall = (left: Placeable<number>, right: Placeable<number>) => left.calledAt - right.calledAt;
   return { required: required.sort(byCall), optional: optional.sort(byCall) };
 }
 
-function addWrite(record: WriteRecord, required: Placeable[], optional: Placeable[]): void {
+function addWrite(record: WriteRecord, required: Placeable<number>[], optional: Placeable<number>[]): void {
   const { expected, value: written, invokedAt: calledAt, result } = record;
   const replaces = (value: number) => (value === expected ? written : undefined);
   const conflicts = (value: number) => (value === expected ? undefined : value);
   if (result.kind === 'conflict') {
-    required.push({ record, calledAt, answeredAt: result.at, step: conflicts });
+    required.push({ shown: () => render(record), calledAt, answeredAt: result.at, step: conflicts });
   } else if (result.kind === 'acknowledged' && record.ack.kind !== 'async') {
-    required.push({ record, calledAt, answeredAt: result.at, step: replaces });
+    required.push({ shown: () => render(record), calledAt, answeredAt: result.at, step: replaces });
   } else if (result.kind !== 'refused') {
-    optional.push({ record, calledAt, answeredAt: never, step: replaces });
+    optional.push({ shown: () => render(record), calledAt, answeredAt: never, step: replaces });
   }
 }
 

@@ -63,6 +63,12 @@ describe('simulation: three and five nodes under every fault', () => {
     }
   });
 
+  it.each([1, 2, 3, 4, 5, 6])('keeps transactions whole and in one order: seed %i', (seed) => {
+    expect(
+      failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'transactions' }),
+    ).toBeUndefined();
+  });
+
   it.each(keptSeeds())('seed $seed of $nodes nodes under $profile: $cause', (chosen) => {
     expect(failureOf(chosen)).toBeUndefined();
   });
