@@ -69,7 +69,8 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClu
     for (;;) {
       const answer = await node.fetch(path, { headers, ...init });
       const text = await answer.text();
-      if (answer.ok) return;
+      // A promotion that did not come about has the status 200, too.
+      if (answer.ok && JSON.parse(text).ok !== false) return;
       if (performance.now() > deadline)
         throw new Error(`${node.name} did not become ready: ${path} answers ${text}`);
       await sleep(lookMs);

@@ -275,6 +275,9 @@ class NodeGroup implements Group {
   readonly #caller: GroupCaller;
   readonly #administration: GroupAdministration;
   readonly #upkeep: GroupUpkeep;
+  /** The peers whose process has ended, and that have not been heard since. */
+  readonly #gone = new Set<string>();
+  #onGone: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(home: GroupHome) {
@@ -382,6 +385,7 @@ class NodeGroup implements Group {
 
   receive(from: string, kind: number, bytes: Uint8Array): void {
     const { id, options, replica } = this.#home;
+    this.#gone.delete(from);
     if (kind === messages.groupLetter.kind) {
       const letter = decodeLetter(alone(bytes), { fromName: from, toName: options.self });
       if (letter.to === id) replica?.receive(letter.from, letter.message);
@@ -393,6 +397,8 @@ class NodeGroup implements Group {
   }
 
   peerGone(name: string): void {
+    this.#gone.add(name);
+    this.#onGone?.();
     const member = this.status().members.find((each) => each.name === name);
     if (member !== undefined) this.#home.replica?.request({ kind: 'gone', node: member.id as NodeId });
   }
@@ -410,16 +416,22 @@ class NodeGroup implements Group {
   async handOver(): Promise<void> {
     const { desk, options, settings } = this.#home;
     const { members, self } = this.status();
-    const hasSuccessor = members.some(({ name, kind }) => kind === 'voter' && name !== self);
+    const hasSuccessor = () =>
+      members.some(({ name, kind }) => kind === 'voter' && name !== self && !this.#gone.has(name));
     // If leaders are appointed, no other node becomes one because this node restarts.
-    if (settings.raft.leaderChoice !== 'elected' || !hasSuccessor) return;
+    if (settings.raft.leaderChoice !== 'elected' || !hasSuccessor()) return;
+    const isAlone = new Promise<void>((resolve) => {
+      this.#onGone = () => {
+        if (!hasSuccessor()) resolve();
+      };
+    });
     const deadline = options.clock.monotonic() + settings.handOverMsMax;
     const isOver = this.#home.until(({ role }) => role !== 'leader', settings.handOverMsMax);
     for (let isAgain = false; options.clock.monotonic() < deadline; isAgain = true) {
       // Writes were refused during the last attempt. In this short pause, writes that wait for a leader find one.
       const hasLeft = isAgain && (await this.#home.until(({ role }) => role !== 'leader', settings.retryMs));
       if (hasLeft || this.status().role !== 'leader') return;
-      const outcome = await Promise.race([desk.transfer(undefined), isOver]);
+      const outcome = await Promise.race([desk.transfer(undefined), isOver, isAlone]);
       if (outcome !== 'timed_out') return;
     }
   }

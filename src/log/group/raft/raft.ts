@@ -102,8 +102,8 @@ export function createRaft({ self, options, durable, now, random }: RaftSetup): 
     electionTicks: 0,
     electionTimerStart: now,
     goneLeader: undefined,
-    // The replica may have heard a leader right before it stopped, and leases rely on that.
-    leaderHeardAt: now,
+    // The replica may have heard a leader right before it stopped, and leases rely on that. Term 0 has no leader.
+    leaderHeardAt: hardState.term === 0 && options.leaseTicks === 0 ? now - options.electionTicksMin : now,
     stateAsked: undefined,
     nextReadRequest: Math.floor(random * 2 ** 40),
     outbox: createOutbox(),
