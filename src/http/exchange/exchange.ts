@@ -61,18 +61,18 @@ export function writeMark(
 /** The terms on which a handler answers, set by the database's strategy. */
 export interface Terms {
   /** Options that the request sets for its writes. */
-  readonly writeOptions?: WriteOptions;
+  readonly writeOptions?: WriteOptions | undefined;
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
-  readonly answerMark?: AnswerMark;
+  readonly answerMark?: AnswerMark | undefined;
   /** `Tercet-Position`. It is computed when the head is sent, so that it is not older than the data. */
   readonly position?: () => string;
   /** The marks of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
-  readonly shown?: (database: Database) => readonly Mark[] | undefined;
+  readonly shown?: ((database: Database) => readonly Mark[] | undefined) | undefined;
   /** The request can be sent again: if its handler cannot do it here, the leader does. See at-leader.ts. */
-  readonly isRepeatable?: boolean;
+  readonly isRepeatable?: boolean | undefined;
   /** Who leads the database, if the request needs its leader. */
-  readonly leadership?: LeaderServices;
+  readonly leadership?: LeaderServices | undefined;
 }
 
 export const noTerms: Terms = {};

@@ -7,7 +7,7 @@ import type { Database } from '../../database/database.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { formatMarks, type Mark, parseMarks, type SentMarks } from '../../replication/session-marks.ts';
 import type { Sessions } from '../../services/sessions.ts';
-import type { DatabaseAccess, Exchange, Settled } from '../exchange/exchange.ts';
+import type { DatabaseAccess, Exchange, Settled, Terms } from '../exchange/exchange.ts';
 import { requireDatabaseLevel } from './gate.ts';
 
 export const notReached = 'This node has not got as far as Tercet-After says.';
@@ -56,7 +56,17 @@ export function inSession(exchange: Exchange, step: SessionStep): Settled | Prom
       if (marks.length > 0) sessions.spread(database, given);
       return formatMarks(given, { database: identity, node: node.name, stamp: sessions.stamp });
     };
-    return { ...terms, position };
+    // Every request passes here, and a spread would be slow (decision 32).
+    const { answerMark, documents, isRepeatable, leadership, shown, writeOptions } = terms;
+    return {
+      answerMark,
+      documents,
+      isRepeatable,
+      leadership,
+      position,
+      shown,
+      writeOptions,
+    } satisfies Record<keyof Terms, unknown>;
   };
   const settle = (progress: Progress) => {
     const settled = step.settle();

@@ -411,3 +411,23 @@ async function feedOf(database: Database) {
   const { rows, lastSequence } = await collectChanges(database.changes({ since: '0', style: 'all_docs' }));
   return { rows, lastSequence };
 }
+
+describe('a transaction that only a deposed leader had', () => {
+  it.each([
+    ['an election', 0],
+    ['a forced membership', epoch + 1],
+  ])('does not come back in part after %s', async (_, lineage) => {
+    const { bases, now, old, tail } = await parted(['lamp']);
+    const edits = [edit('lamp', { left: 0 }, bases.get('lamp')), edit('order', {})];
+    const [, order] = await old.ledger.transact({ reads: new Map(), edits });
+    if (lineage > 0) await write(old.ledger, 'order', { isPaid: true }, order);
+    await write(old.ledger, 'other', {});
+    await write(now.ledger, 'lamp', { soldTo: 'another' }, bases.get('lamp'));
+    now.log.lineage = lineage;
+    await bringBack(now, tail(), old);
+    expect(['order', 'other'].map((id) => now.ledger.read(id).kind)).toEqual(['missing', 'found']);
+    const { databases } = old.leader;
+    const aside = `ledger-local-${old.ledger.incarnation}`;
+    expect(databases.has(aside) && databases.get(aside).documentCount()).toBe(lineage > 0 && 2);
+  });
+});
