@@ -19,6 +19,8 @@ export interface TestCluster {
   close(): Promise<void>;
 }
 
+type Shown = Readonly<Record<string, unknown>>;
+
 const readyMsMax = 30_000;
 const lookMs = 10;
 
@@ -65,18 +67,29 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClu
     ...(admin && { authorization: `Basic ${Buffer.from(admin.join(':')).toString('base64')}` }),
   };
   const deadline = performance.now() + readyMsMax;
-  async function untilOk(node: TercetNode, path: string, init: RequestInit = {}): Promise<void> {
+  async function untilOk(
+    node: TercetNode,
+    path: string,
+    init: RequestInit = {},
+    isDone = (_: Shown) => true,
+  ): Promise<void> {
     for (;;) {
       const answer = await node.fetch(path, { headers, ...init });
       const text = await answer.text();
-      // A promotion that did not come about has the status 200, too.
-      if (answer.ok && JSON.parse(text).ok !== false) return;
+      if (answer.ok && isDone(JSON.parse(text))) return;
       if (performance.now() > deadline)
         throw new Error(`${node.name} did not become ready: ${path} answers ${text}`);
       await sleep(lookMs);
     }
   }
+  // A node drops a request for its vote until it has founded the group.
+  for (const node of nodes) await untilOk(node, '/_cluster', {}, ({ membership }) => Boolean(membership));
   // The nodes would wait a second for a leader before they elect one.
-  await untilOk(nodes[0]!, '/_cluster/promote', { method: 'POST', body: '{"node":"n1"}' });
+  await untilOk(
+    nodes[0]!,
+    '/_cluster/promote',
+    { method: 'POST', body: '{"node":"n1"}' },
+    ({ ok }) => ok === true,
+  );
   for (const node of nodes) for (const path of ['/readyz', '/_users']) await untilOk(node, path);
 }

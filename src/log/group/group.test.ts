@@ -100,6 +100,18 @@ describe('a group of three', () => {
     stop?.();
   });
 
+  it('stops handing over once all successors are gone', async () => {
+    const members = await startMembers('n1', 'n2', 'n3');
+    const leader = await leaderOf(members);
+    const others = members.filter((member) => member !== leader);
+    for (const other of others) other.setCut(true);
+    const handing = leader.group.handOver().then(() => 'ended');
+    for (const { name } of others) leader.group.peerGone(name);
+    expect(await Promise.race([handing, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe(
+      'ended',
+    );
+  });
+
   it('hands over to another one where who was asked first does not answer', async () => {
     const settings = { handOverMsMax: 20_000 };
     const names = ['n1', 'n2', 'n3'];
