@@ -124,3 +124,15 @@ test('with `delete_dbs`, a new user does not get the database of a namesake whos
   await upkeep.beforeCreation('anna');
   expect(databases.has(ofAnna)).toBe(false);
 });
+
+test('with `delete_dbs`, a database that was restored stays when its deleted user comes back', async () => {
+  const { cluster, databases, newUpkeep, users } = await opened({ delete_dbs: 'true' });
+  const revision = await write(users, idOf('anna'), {});
+  await users.edit([edit(idOf('anna'), {}, revision, true), edit(idOf('b'), {})]);
+  const upkeep = newUpkeep();
+  upkeep.start();
+  await until(() => !upkeep.isDue('b'));
+  await cluster.createDatabase(ofAnna, replicationDefault);
+  await upkeep.beforeCreation('anna');
+  expect(databases.has(ofAnna)).toBe(true);
+});

@@ -72,10 +72,7 @@ export class UserUpkeep {
 
   /** Whether the user exists, and has changed since the checkpoint. Every node can tell this. */
   isDue(user: string): boolean {
-    const users = this.#users();
-    const found = users?.read(userIdPrefix + user, { localSequence: true });
-    if (users === undefined || found?.kind !== 'found') return false;
-    return (found.document.localSequence ?? 0) > (users.readThrough(this.#checkpoint(users)) ?? 0);
+    return this.#users()?.read(userIdPrefix + user).kind === 'found' && this.#hasChanged(user);
   }
 
   /** Does the steps for one user, without waiting for other users. @throws TercetError */
@@ -97,7 +94,19 @@ export class UserUpkeep {
         'bad_request',
         `A user's name has at most ${bytesMax} bytes, because it names the user's database.`,
       );
-    await this.settle(user);
+    // A deletion is handled once, because an admin may have restored the database since.
+    if (this.#hasChanged(user)) await this.settle(user);
+  }
+
+  /** Whether the user was written or deleted since the checkpoint. */
+  #hasChanged(user: string): boolean {
+    const users = this.#users();
+    const [leaf] = users?.openRevisions(userIdPrefix + user, 'all') ?? [];
+    if (users === undefined || leaf?.kind !== 'found') return false;
+    const { id, revision } = leaf.document;
+    const last = users.read(id, { revision, localSequence: true });
+    const sequence = last.kind === 'found' ? last.document.localSequence : undefined;
+    return (sequence ?? 0) > (users.readThrough(this.#checkpoint(users)) ?? 0);
   }
 
   async #settle(user: string): Promise<void> {
