@@ -18,7 +18,7 @@ import { type PerUserSection, perUserSection } from '../per-user-settings.ts';
 import { pause } from '../runtime/pause.ts';
 import type { AdminSettings, Principal, SettingSections } from '../services/services.ts';
 import type { UserDatabaseServices } from '../services/user-databases.ts';
-import { isNamedAfter, userOf } from './ownership.ts';
+import { databaseOf, isNamedAfter, userOf } from './ownership.ts';
 import { UserUpkeep, type UserUpkeepContext } from './user-upkeep.ts';
 
 const retryMs = 200;
@@ -54,6 +54,10 @@ export class UserDatabases implements UserDatabaseServices {
     if (this.#known?.written !== written)
       this.#known = { written, section: perUserSection(this.byOption, written.get('couch_peruser')) };
     return this.#known.section;
+  }
+
+  existsFor(user: string): boolean {
+    return this.#context.databases.has(databaseOf(this.section().database_prefix, user));
   }
 
   whenReady(

@@ -6,6 +6,8 @@ export interface UserDatabaseServices {
   /** The values of `couch_peruser` that options of this node fix. */
   readonly byOption: ReadonlyMap<string, string>;
   section(): PerUserSection;
+  /** Whether a database has the name that the database of this user would have. */
+  existsFor(user: string): boolean;
   /**
    * Lets a request of a new user, or of an admin, wait until this node has that user's database with its access rights.
    * Undefined: there is nothing to wait for.

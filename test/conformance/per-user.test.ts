@@ -138,6 +138,12 @@ describe('a person without an account', () => {
     expect(await statusOf(undefined, 2, 'POST', '/_users', { _id: '_design/x', password: 'word' })).toBe(403);
   });
 
+  test('does not get the database that a purged user has left', async () => {
+    const { _id, _rev } = (await ask('root', 0, 'GET', documentOf('user2'))).body;
+    expect(await statusOf('root', 0, 'POST', '/_users/_purge', { [_id]: [_rev] })).toBe(201);
+    expect(await signUp('user2')).toBe(409);
+  });
+
   test('reads nothing of `_users`', async () => {
     for (const path of [
       documentOf('ben'),

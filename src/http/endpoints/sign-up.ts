@@ -30,10 +30,10 @@ export async function signUp(exchange: Exchange, users: Database): Promise<void>
   if (special !== undefined) throw failure('forbidden', `A sign-up cannot have ${JSON.stringify(special)}.`);
   if (typeof member(sent, 'password') !== 'string')
     throw failure('bad_request', 'A sign-up needs a `password`.');
-  await requireUnused(users, id);
+  await requireUnused(exchange, users, id);
   const document = await access.signUp({ ...sent, _id: id }, exchange.request.socket.remoteAddress ?? '');
   // The hash of the password may have waited for seconds.
-  await requireUnused(users, id);
+  await requireUnused(exchange, users, id);
   const incoming = { id, parsed: parseIncoming(exchange, document) };
   refuseHalfCharacters(incoming);
   const [outcome] = await users.edit(
@@ -43,8 +43,12 @@ export async function signUp(exchange: Exchange, users: Database): Promise<void>
   sendWritten(exchange, users, { id, revision: writtenRevision(outcome) });
 }
 
-/** The name of a deleted user stays taken, because a stranger would get the databases that still belong to it. */
-async function requireUnused(users: Database, id: string): Promise<void> {
+/**
+ * The name of a deleted user stays taken, because a stranger would get the databases that still belong to it. The same holds for a
+ * name that has only its database, as after a purge or during a restore.
+ */
+async function requireUnused({ services }: Exchange, users: Database, id: string): Promise<void> {
   await users.readable(id);
-  if (users.read(id).kind !== 'missing') throw failure('conflict');
+  const hasDatabase = services.userDatabases?.existsFor(id.slice(userIdPrefix.length)) === true;
+  if (hasDatabase || users.read(id).kind !== 'missing') throw failure('conflict');
 }
