@@ -103,6 +103,19 @@ test('with `delete_dbs`, a user who is deleted and created again begins with an 
   expect((await ask('anna', 1, 'GET', databaseOf('anna'))).body.doc_count).toBe(0);
 });
 
+test('a user cannot write a conflict that outlasts the deletion of the account', async () => {
+  const path = documentOf('user3');
+  const { _rev } = (await ask('root', 0, 'GET', path)).body;
+  const side = { ...person('user3'), _rev: '1-0' };
+  const answers = [
+    await statusOf('user3', 1, 'PUT', `${path}?new_edits=false`, side),
+    await statusOf('user3', 1, 'POST', '/_users/_bulk_docs', { new_edits: false, docs: [side] }),
+  ];
+  await ask('root', 0, 'DELETE', `${path}?rev=${_rev}`);
+  expect(await statusOf('root', 0, 'GET', path)).toBe(404);
+  expect(answers).toEqual([401, 401]);
+});
+
 test('a name, a setting or an option that cannot work is refused with the reason', async () => {
   expect((await add('김'.repeat(39))).body[0].reason).toContain('at most 116 bytes');
   expect((await set('couch_peruser/strategy', 'fast')).body.reason).toContain('multi-leader');

@@ -30,6 +30,7 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow, sendJson } from '../exchange/respond.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { afterRow } from '../input/turns.ts';
+import { requireReplicatedWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import { applyLocal, type LocalWrite, parseLocal } from './local-documents.ts';
 
@@ -77,6 +78,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     throw failure('too_large', 'The request has too many documents.');
   const newEdits = member(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
+  if (!newEdits) requireReplicatedWrite(exchange, database);
   const rows: Row[] = [];
   for (const value of documents) {
     const making = longBody(exchange, value);

@@ -38,6 +38,7 @@ import { type Exchange, headerText } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject } from '../input/json-guard.ts';
 import { decodeForm, parseQuery } from '../input/query.ts';
+import { requireReplicatedWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentTarget } from '../request/router.ts';
 import { applyLocal, deleteLocalDocument, parseLocal, putLocalDocument } from './local-documents.ts';
@@ -127,6 +128,7 @@ async function admitWrite(
   value: JsonObject,
 ): Promise<AdmittedWrite> {
   const isReplicated = isReplication(exchange);
+  if (isReplicated) requireReplicatedWrite(exchange, database);
   const base = baseRevision(exchange, incoming.parsed.revision);
   const named = withRevision(incoming, base);
   const settled = needsAdmission(exchange, database, incoming.id)

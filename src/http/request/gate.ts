@@ -109,6 +109,15 @@ export function requireDocumentWrite(exchange: Exchange, database: Database, id:
   exchange.services.access.requireDatabaseAdmin(exchange.principal, database.security());
 }
 
+/**
+ * A replicated revision can open a conflict. A user could keep an account or its roles in the losing side, which wins when an admin
+ * deletes the other one. So where hooks guard documents, only admins replicate. @throws TercetError `unauthorized`, `forbidden`
+ */
+export function requireReplicatedWrite(exchange: Exchange, database: Database): void {
+  if (documentHooks(exchange, database) !== undefined)
+    exchange.services.access.requireAdmin(exchange.principal);
+}
+
 export function documentHooks(exchange: Exchange, database: Database): DocumentHooks | undefined {
   return exchange.services.access.documentHooks?.(database.name);
 }
