@@ -167,4 +167,10 @@ describe('Writes in entries', () => {
     const big = Array.from({ length: 4 }, () => ({ logged: [revision(600_000), revision(1)] }));
     expect(inEntries(big).map(({ length }) => length)).toEqual([2, 2]);
   });
+
+  it('are split where the histories of small documents make an entry big', () => {
+    const path = { start: 20_000, ids: new Array(20_000).fill('a'.repeat(32)) };
+    const old = Array.from({ length: 4 }, () => ({ logged: [{ body: new Uint8Array(2), path } as never] }));
+    expect(inEntries(old).map(({ length }) => length)).toEqual([2, 2]);
+  });
 });

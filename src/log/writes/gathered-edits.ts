@@ -14,6 +14,7 @@
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writes.ts';
+import type { RevisionPath } from '../../document/document.ts';
 import { Moment } from '../../runtime/moment.ts';
 import type { LoggedRevision } from '../catalog/commands.ts';
 import type { IdLocks } from './id-locks.ts';
@@ -21,6 +22,8 @@ import type { IdLocks } from './id-locks.ts';
 /** A log entry carries at most this many revisions and roughly this many bytes. */
 const revisionsPerEntry = 256;
 const entryBytes = 1_000_000;
+/** A replicated revision brings the ids of its ancestors, which may be far larger than its body. */
+const ancestorBytes = 32;
 
 /** One write of a request after its check. */
 export interface Checked {
@@ -174,7 +177,7 @@ export function inEntries<Write extends Pick<Checked, 'logged'>>(news: readonly 
 /** Splits items into parts that each fill about one entry. The caller gets a part as soon as it is complete. */
 export function* inParts<Item>(
   items: Iterable<Item>,
-  revisionsOfItem: (item: Item) => readonly { readonly body: Uint8Array }[],
+  revisionsOfItem: (item: Item) => readonly { readonly body: Uint8Array; readonly path?: RevisionPath }[],
 ): Generator<Item[]> {
   let part: Item[] = [];
   let bytes = 0;
@@ -189,7 +192,7 @@ export function* inParts<Item>(
     part.push(item);
     const revisions = revisionsOfItem(item);
     count += revisions.length;
-    for (const { body } of revisions) bytes += body.length;
+    for (const { body, path } of revisions) bytes += body.length + ancestorBytes * (path?.ids.length ?? 0);
   }
   if (part.length > 0) yield part;
 }
