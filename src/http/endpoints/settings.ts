@@ -56,8 +56,13 @@ export function showRevisionsLimit(exchange: Exchange, database: Database): void
 }
 
 export async function setRevisionsLimit(exchange: Exchange, database: Database): Promise<void> {
-  await database.setRevisionsLimit(asLimit(await readJson(exchange), limits.revisionsLimitMax));
-  sendJson(exchange, 200, { ok: true });
+  const limit = asLimit(await readJson(exchange), limits.revisionsLimitMax);
+  await database.setRevisionsLimit(limit);
+  const isOfRegion = exchange.services.databases.replication(database.name).region !== undefined;
+  if (!isOfRegion || limit <= limits.revisionsLimitDefault) return sendJson(exchange, 200, { ok: true });
+  // The limit is not refused, because it counts on nodes outside of regions, and a restore has to set it.
+  const reason = `The limit is stored, but a region with several nodes keeps ${limits.revisionsLimitDefault} revisions.`;
+  sendJson(exchange, 200, { ok: true, reason });
 }
 
 export function showPurgedInfosLimit(exchange: Exchange, database: Database): void {
