@@ -9,6 +9,7 @@ import { DatabaseClient, type Shared } from './database-client.ts';
 import { HttpRequests } from './http-requests.ts';
 import { News } from './news.ts';
 import type { Call, ClientOptions, Settings } from './shapes.ts';
+import { Turns } from './turns.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { ExactNumber } from '../document/exact-number.ts';
@@ -50,7 +51,7 @@ export class TercetClient {
   /** Use {@link connect}. */
   constructor(calls: Calls) {
     this.#calls = calls;
-    this.#shared = { key: String(++clients), calls, news: new News(calls), turns: new Map() };
+    this.#shared = { key: String(++clients), calls, news: new News(calls), turns: new Turns() };
   }
 
   /**

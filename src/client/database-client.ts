@@ -32,9 +32,10 @@ import type {
   WriteOptions,
   Written,
 } from './shapes.ts';
-import { afterConflict, runTransaction } from './transaction.ts';
+import { runTransaction } from './transaction.ts';
 import { download, uploadOf } from './transfers.ts';
-import { within } from './waiting.ts';
+import type { Turns } from './turns.ts';
+import { afterConflict, within } from './waiting.ts';
 
 /** The parts that all databases of one client share. */
 export interface Shared {
@@ -42,8 +43,7 @@ export interface Shared {
   readonly key: string;
   readonly calls: Calls;
   readonly news: News;
-  /** The end of the last update of each document that has updates under way. */
-  readonly turns: Map<string, Promise<unknown>>;
+  readonly turns: Turns;
 }
 
 export class DatabaseClient<Body extends object> {
@@ -128,9 +128,7 @@ export class DatabaseClient<Body extends object> {
   ): Promise<Doc<Body> | undefined> {
     const { calls, turns } = this.#target;
     const left = calls.begin(options);
-    const key = `${this.key} ${id}`;
-    const earlier = turns.get(key) ?? Promise.resolve();
-    const updated = within(earlier, left()).then(async () => {
+    return turns.take(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {
         const now = await this.get(id, left());
         const next = await within(Promise.resolve(change(now)), left());
@@ -149,11 +147,6 @@ export class DatabaseClient<Body extends object> {
         await afterConflict(conflicts, left());
       }
     });
-    const turn: Promise<unknown> = Promise.allSettled([earlier, updated]).then(
-      () => turns.get(key) === turn && turns.delete(key),
-    );
-    turns.set(key, turn);
-    return updated;
   }
 
   /**
@@ -172,7 +165,7 @@ export class DatabaseClient<Body extends object> {
     options: Call = {},
   ): Promise<Result> {
     const left = this.#target.calls.begin(await this.#require({ transact: true }, options));
-    return runTransaction(this.#target, work, (id) => this.get(id, left()), left);
+    return runTransaction({ ...this.#target, work, get: (id) => this.get(id, left()), left });
   }
 
   /**

@@ -57,3 +57,8 @@ export type TimeLeft = Call & { readonly deadlineMs: number };
 export function backOffMs(round: number): number {
   return Math.min(1_000, 20 * 2 ** round) * (0.5 + Math.random());
 }
+
+/** Spreads writers that met. The pause grows slowly, because a conflict shows that the database works. */
+export function afterConflict(conflicts: number, { deadlineMs, signal }: TimeLeft): Promise<void> {
+  return pause(Math.min(backOffMs(conflicts / 2), deadlineMs), signal);
+}

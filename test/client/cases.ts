@@ -91,8 +91,10 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
   async 'transacts: 50 buyers get 20 pieces'(scene) {
     const { items, name } = await scene.database();
     await items.put({ _id: 'stock', n: 20 });
+    let runs = 0;
     const buy = () =>
       items.transact(async (tx) => {
+        runs += 1;
         const stock = await tx.get('stock');
         if (!stock?.n) return [];
         tx.put({ ...stock, n: stock.n - 1 });
@@ -107,6 +109,8 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
       [...orders.flat().sort(), 'stock'],
     );
     same([stored.length, stored.at(-1)?.n], [21, 0]);
+    // Each buyer tries once at the start and once in turn, and again only if a first attempt of another one won.
+    same(Math.max(runs, 120), 120);
   },
 
   async 'transacts on reads that hold together, or not at all'(scene) {
