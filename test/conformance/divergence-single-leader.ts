@@ -100,7 +100,8 @@ export function singleLeaderChecks({
       };
       expect(await read('')).toEqual([200, 'linearizable']);
       expect(await read('?consistency=eventual')).toEqual([200, 'eventual']);
-      const unreached = await request('GET', path, undefined, { 'tercet-after': '1-1000000' });
+      const { term } = (await request('GET', '/_cluster')).json;
+      const unreached = await request('GET', path, undefined, { 'tercet-after': `${term}-1000000` });
       expect([unreached.status, unreached.json.error]).toEqual([503, 'consistency_unavailable']);
     },
     'no-leader': async () => {

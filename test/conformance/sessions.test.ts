@@ -2,19 +2,23 @@
 
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, type TestContext, test, vi } from 'vitest';
+import { beforeAll, describe, type TestContext, test, vi } from 'vitest';
+import { Database } from '../../src/database/database.ts';
 import { type OpenOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { ask } from './node-requests.ts';
 
 // The line between leaders is slow, and for a database named `stuck` it brings nothing.
-vi.mock(import('../../src/multi-leader/stream/writing.ts'), async (original) => {
-  const { writeBatch } = await original();
-  const slowly: typeof writeBatch = async (writing) => {
-    await sleep(writing.replica.name === 'stuck' ? 600_000 : 25, undefined, { signal: writing.signal });
-    return writeBatch(writing);
+beforeAll(() => {
+  const { insert } = Database.prototype;
+  // Vitest would restore a spy whenever one of the concurrent tests begins.
+  Database.prototype.insert = async function (...given) {
+    await (this.name === 'stuck' ? new Promise(() => {}) : sleep(25));
+    return insert.apply(this, given);
   };
-  return { writeBatch: slowly };
+  return () => {
+    Database.prototype.insert = insert;
+  };
 });
 
 const timeout = 60_000;
@@ -106,6 +110,16 @@ describe.concurrent('sessions', { timeout }, () => {
       expect((await ask(nodes[1], 'GET /notes', undefined, inSession('nonsense'))).status).toBe(400);
     },
   );
+
+  test('a position that was lost with its leader does not hold up a database of a later term', async (context) => {
+    const nodes = await open(context, alone, '/notes');
+    const lost = (await ask(nodes[0], 'DELETE /notes')).position.replace(/\d+$/, '1000000');
+    await until(async () => (await ask(nodes[0], 'POST /_cluster/transfer', {})).status === 200);
+    await create(nodes, '/notes');
+    context
+      .expect([lost, (await ask(nodes[1], 'GET /notes', undefined, inSession(lost))).status])
+      .toEqual([context.expect.stringMatching(/-1000000$/), 200]);
+  });
 
   test('a leaderless session keeps what only one replica has shown, and outlives the node of its write', async (context) => {
     const { expect } = context;
