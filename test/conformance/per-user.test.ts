@@ -94,6 +94,17 @@ test.each(strategyNames)('a new user gets a %s database, which nobody else may u
   ]);
 });
 
+test('a stranger gets no position, which would tell when a user writes', async () => {
+  const path = `${databaseOf('민수 multi-leader 😀')}/_changes`;
+  const answers = await Promise.all(
+    [path, `${path}/below`].map((target) => nodes[1]!.fetch(target, { method: 'HEAD' })),
+  );
+  expect(answers.map(({ headers, status }) => [status, headers.get('tercet-position')])).toEqual([
+    [401, null],
+    [404, null],
+  ]);
+});
+
 test('with `delete_dbs`, a user who is deleted and created again begins with an empty database', async () => {
   await set('couch_peruser/delete_dbs', 'true');
   expect(await statusOf('anna', 1, 'PUT', `${databaseOf('anna')}/diary`, {})).toBe(201);

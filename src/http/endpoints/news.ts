@@ -8,12 +8,12 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failure, TercetError } from '../../errors.ts';
+import { failure } from '../../errors.ts';
 import { readBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { startFeed } from '../feeds/feed.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
-import { requireDatabaseLevel } from '../request/gate.ts';
+import { hasDatabaseLevel } from '../request/gate.ts';
 
 const databasesMax = 1_000;
 const bodyBytesMax = 262_144;
@@ -83,12 +83,5 @@ async function wantedNames(exchange: Exchange): Promise<readonly string[]> {
 
 function mayRead(exchange: Exchange, name: string): boolean {
   const { databases } = exchange.services;
-  if (!databases.has(name)) return false;
-  try {
-    requireDatabaseLevel(exchange, databases.get(name), 'list');
-    return true;
-  } catch (error) {
-    if (error instanceof TercetError) return false;
-    throw error;
-  }
+  return databases.has(name) && hasDatabaseLevel(exchange, databases.get(name), 'list');
 }

@@ -11,7 +11,7 @@ import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import { metricsRole, userIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
-import { failure } from '../../errors.ts';
+import { failure, TercetError } from '../../errors.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { countingCookies, isBehindTls, requireLoopbackHost } from './browser-guard.ts';
@@ -93,6 +93,16 @@ export function requireDatabaseLevel(exchange: Exchange, database: Database, lev
   const reason =
     'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
+}
+
+export function hasDatabaseLevel(exchange: Exchange, database: Database, level: DatabaseLevel): boolean {
+  try {
+    requireDatabaseLevel(exchange, database, level);
+    return true;
+  } catch (error) {
+    if (error instanceof TercetError) return false;
+    throw error;
+  }
 }
 
 /**

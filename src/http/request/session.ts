@@ -8,7 +8,7 @@ import { failure, TercetError } from '../../errors.ts';
 import { formatMarks, type Mark, parseMarks, type SentMarks } from '../../replication/session-marks.ts';
 import type { Sessions } from '../../services/sessions.ts';
 import type { DatabaseAccess, Exchange, Settled, Terms } from '../exchange/exchange.ts';
-import { requireDatabaseLevel } from './gate.ts';
+import { hasDatabaseLevel, requireDatabaseLevel } from './gate.ts';
 
 export const notReached = 'This node has not got as far as Tercet-After says.';
 const nothingSent: SentMarks = { inLog: [], marks: [] };
@@ -51,6 +51,8 @@ export function inSession(exchange: Exchange, step: SessionStep): Settled | Prom
   const withPosition = (terms: Settled, progress: Progress): Settled => {
     if (terms === 'answered' || (replication.region !== undefined && !sessions.doesRegionReadMarks))
       return terms;
+    // A position counts the writes of the database, so strangers get none.
+    if (!hasDatabaseLevel(exchange, database, 'document')) return terms;
     const position = () => {
       const given = marksOfAnswer(terms.shown?.(database) ?? [database.visibleMark()], progress);
       if (marks.length > 0) sessions.spread(database, given);
