@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Inbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { systemClock } from '../runtime/system-clock.ts';
@@ -10,9 +10,12 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   const nodes = new Map<string, NodeDepartures>();
   /** The fate of documents that each node had passed over. */
   const passedOver: Record<string, ReturnType<DeparturesContext['lookAgain']>> = {};
+  const clock = { ...systemClock, after: vi.fn(systemClock.after) };
   const copies = { ...copied };
   /** The voters of n1's region. */
-  const region: { voters: readonly string[] } = { voters: [] };
+  const region: Record<'voters' | 'silent', readonly string[]> = { voters: [], silent: [] };
+  /** Databases that only n1 has. */
+  const kept: string[] = [];
   /** The answers about a leaderless database that n1 may have. */
   const carts: {
     place?: ReturnType<DeparturesContext['leaderless']['place']>;
@@ -22,7 +25,8 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   const inboxes = new Map(names.map((name) => [name, new Inbox(name)]));
   for (const self of names) {
     const databases = {
-      names: () => ['calendar'],
+      names: () => ['calendar', ...(self === 'n1' ? kept : [])],
+      nameOf: () => undefined,
       replication: () =>
         region.voters.length > 0
           ? ({ strategy: 'multi-leader', reference: 1, identity: 'f00', region: 'n1#a' } as const)
@@ -31,12 +35,17 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     };
     const context = {
       self,
-      clock: systemClock,
+      clock,
       databases,
       applied: () => 1,
       region: () =>
         self === 'n1' && region.voters.length > 0
-          ? { group: 'n1#a', voters: region.voters, leader: 'n1' }
+          ? {
+              group: 'n1#a',
+              voters: region.voters,
+              answering: region.voters.filter((name) => !region.silent.includes(name)),
+              leader: 'n1',
+            }
           : undefined,
       leaderless: {
         place: () => carts.place,
@@ -61,7 +70,16 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     };
     nodes.set(self, new NodeDepartures(context));
   }
-  return { carts, copies, passedOver, region, leader: nodes.get('n2')!, leaving: nodes.get('n1')! };
+  return {
+    carts,
+    clock,
+    copies,
+    kept,
+    passedOver,
+    region,
+    leader: nodes.get('n2')!,
+    leaving: nodes.get('n1')!,
+  };
 }
 
 test('a node goes when all others have what it has, and takes no writes from then on', async () => {
@@ -125,4 +143,23 @@ test('it stays while nobody else is sure to have the writes of its region', asyn
   region.voters = ['n1'];
   copies.n2 = 9_000;
   expect(await leader.prepare('n1')).toBe('copied');
+});
+
+test('it stays while its region would have no majority without it', async () => {
+  const { leader, region } = cluster({ n2: 9_000, n3: undefined, n4: 9_000 });
+  region.voters = ['n1', 'n2', 'n3'];
+  region.silent = ['n3'];
+  const reason = expect.stringContaining('no majority without it: bring back n3');
+  await expect(leader.prepare('n1')).rejects.toMatchObject({ code: 'still_filling', reason });
+  region.voters = ['n1', 'n2', 'n3', 'n4'];
+  expect(await leader.prepare('n1')).toBe('copied');
+});
+
+test('neither a removal nor a backup waits for a database that no other node copies', async () => {
+  const { clock, kept, leader } = cluster({ n2: 9_000, n3: 9_000 });
+  kept.push('notes-local-7f');
+  const reason = expect.stringContaining('n1 has notes-local-7f, which other nodes do not copy');
+  await expect(leader.prepare('n1')).rejects.toMatchObject({ code: 'precondition_failed', reason });
+  expect(await leader.catchUp()).toEqual(['n1']);
+  expect(clock.after).not.toHaveBeenCalled();
 });

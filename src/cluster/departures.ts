@@ -20,6 +20,7 @@
  * 2. A node that stopped taking writes takes them again by itself some time later, unless it was removed.
  * 3. If the leaving node does not answer, nobody can say what it alone has. It is removed all the same, because operators remove
  *    nodes that are gone for good.
+ * 4. A node stays while its region would have no majority without it.
  */
 
 import type { Databases } from '../database/databases.ts';
@@ -31,6 +32,7 @@ import { isObject, objectIn } from '../peers/peer-json.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { parsePosition } from '../replication/position.ts';
+import { majorityOf } from '../replication/quorum.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
@@ -62,6 +64,10 @@ interface Extent {
   readonly error?: string | undefined;
   /** Documents that the copy passed over. `place` is then 0, so that nodes of earlier releases wait, too. */
   readonly passedOver?: PassedOver | undefined;
+  /** The cluster does not have the database, so only nodes with one of the same name copy it. */
+  readonly isOwn?: true;
+  /** Stands for no database: `error` says why the region needs the leaving node. Nodes of earlier releases wait for any error. */
+  readonly isNeeded?: true;
 }
 
 /** What another node has; undefined: it does not say. */
@@ -96,13 +102,15 @@ type Question =
 export interface RegionOfNode {
   readonly group: string;
   readonly voters: readonly string[];
+  /** The other voters that answer, and have the disk with which they became voters. */
+  readonly answering: readonly string[];
   readonly leader: string | undefined;
 }
 
 export interface DeparturesContext {
   readonly self: string;
   readonly clock: Clock;
-  readonly databases: Pick<Databases, 'get' | 'names' | 'replication'>;
+  readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
   readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'place' | 'standingsOf'>;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
   /** The index through which this node has applied the group's log. */
@@ -149,8 +157,12 @@ export class NodeDepartures implements Departures {
     }
     const extent = await this.#ask(node, { op: 'extent', leaves: true });
     if (extent === undefined) throw unsaid(node);
+    const need = extent.find(({ isNeeded }) => isNeeded === true)?.error;
+    if (need !== undefined)
+      throw failure('still_filling', `${need}. Nothing was changed; ask again.`, { retryAfterSeconds: 1 });
     const staying = this.#staying(node);
     await this.#mustHaveOwners(node, staying);
+    await this.#mustHaveDatabases(node, staying, extent);
     const before = await this.#lacking(node, staying, extent);
     const mustWait = before.some(({ error, passedOver }) => (error ?? passedOver) !== undefined);
     if (changesIn(before) > changesLeftMax || mustWait) throw stillFilling(node, before);
@@ -185,8 +197,7 @@ export class NodeDepartures implements Departures {
     );
     for (;;) {
       const behind = await this.#behind(wanted);
-      // It does not help to wait for nodes that do not answer.
-      const mayCatchUp = behind.some(({ has }) => has !== undefined);
+      const mayCatchUp = behind.some(({ mayCome }) => mayCome);
       if (!mayCatchUp || clock.monotonic() >= deadline) return behind.map(({ name }) => name);
       await pause(clock, pollMs);
     }
@@ -208,11 +219,14 @@ export class NodeDepartures implements Departures {
   }
 
   /** The nodes that have changes which are not here yet, or that do not say. */
-  async #behind<Node extends Wanted>(wanted: readonly Node[]): Promise<readonly Node[]> {
+  async #behind(wanted: readonly Wanted[]): Promise<readonly { name: string; mayCome: boolean }[]> {
     const copied = await Promise.all(wanted.map(({ name }) => this.#copiedHere(name)));
-    return wanted.filter(({ has }, at) => {
+    return wanted.flatMap(({ has, name }, at) => {
       const places = new Map(copied[at]!.map(({ database, place }) => [database, place]));
-      return has === undefined || has.some(({ database, place }) => (places.get(database) ?? 0) < place);
+      const lacked = has?.filter(({ database, place }) => (places.get(database) ?? 0) < place);
+      // It does not help to wait for a node that does not answer, or for a database that no link copies.
+      const mayCome = lacked?.some(({ database, isOwn }) => isOwn !== true || places.has(database)) === true;
+      return lacked?.length === 0 ? [] : [{ name, mayCome }];
     });
   }
 
@@ -258,7 +272,7 @@ export class NodeDepartures implements Departures {
     const { clock } = this.#context;
     switch (question.op) {
       case 'extent':
-        return this.#extents(question);
+        return [...this.#extents(question), ...(question.leaves === true ? this.#needOfRegion() : [])];
       case 'close': {
         this.#closedUntil = clock.monotonic() + closedMs;
         const failed = await this.#compareReplicas();
@@ -308,7 +322,45 @@ export class NodeDepartures implements Departures {
     return copied.map((database) => ({
       database,
       place: placeOf(databases.get(database).currentSequence()),
+      ...(this.#isOwn(database) && { isOwn: true }),
     }));
+  }
+
+  /** False for a replica whose documents are on their way into a database of the cluster. */
+  #isOwn(database: string): boolean {
+    const { databases } = this.#context;
+    const replication = databases.replication(database);
+    const target = 'movesInto' in replication ? replication.movesIntoIdentity : undefined;
+    return (
+      replication.reference === undefined && (target === undefined || databases.nameOf(target) === undefined)
+    );
+  }
+
+  /** Invariant 4. */
+  #needOfRegion(): readonly Extent[] {
+    const { region, self } = this.#context;
+    const { answering = [], voters = [] } = region?.() ?? {};
+    const members = this.#staying(self);
+    const staying = voters.filter((name) => members.includes(name));
+    const away = staying.filter((name) => !answering.includes(name));
+    if (!voters.includes(self) || away.length === 0) return [];
+    if (staying.length - away.length >= majorityOf(staying.length)) return [];
+    const error = `The region of ${self} would have no majority without it: bring back ${away.join(', ')}, or remove nodes that are gone for good first`;
+    return [{ database: '', place: 0, error, isNeeded: true }];
+  }
+
+  /** @throws TercetError for a database of the node that others do not have, such as a replica that a drop has kept */
+  async #mustHaveDatabases(node: string, staying: readonly string[], has: readonly Extent[]): Promise<void> {
+    const own = has.filter(({ isOwn, place }) => isOwn === true && place > 0).map(({ database }) => database);
+    if (own.length === 0) return;
+    const answers = await Promise.all(staying.map((name) => this.#ask(name, { op: 'extent' })));
+    const known = answers.map((extents) => extents && new Set(extents.map(({ database }) => database)));
+    const uncopied = own.filter((database) => known.some((names) => names?.has(database) === false));
+    if (uncopied.length === 0) return;
+    throw failure(
+      'precondition_failed',
+      `${node} has ${someNames(uncopied)}, which other nodes do not copy: save the documents that you need and delete it at ${node}, or force the removal.`,
+    );
   }
 
   /**

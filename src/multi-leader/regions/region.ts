@@ -271,8 +271,19 @@ export class Region implements RegionServices {
     const group = this.id();
     if (group === undefined) return undefined;
     const members = this.#membership?.group.status().members ?? [];
-    const voters = members.filter(({ kind }) => kind === 'voter').map(({ name }) => name);
-    return { group, voters, leader: this.standing().leader };
+    const voters = members.filter(({ kind }) => kind === 'voter');
+    const others = this.others();
+    // A link tells of a stopped process sooner than the next round of questions.
+    const answers = (name: string) =>
+      this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
+    return {
+      group,
+      voters: voters.map(({ name }) => name),
+      answering: voters.flatMap(({ id, name }) =>
+        answers(name) && others.get(name)?.id === id ? [name] : [],
+      ),
+      leader: this.standing().leader,
+    };
   }
 
   async open(parts: ClusterParts): Promise<void> {
