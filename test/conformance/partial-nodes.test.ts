@@ -111,6 +111,8 @@ test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
     }
     await ok(n1.url, 'PUT', '/inbox?strategy=multi-leader');
     await createAgain(n1, 'inbox', 'multi-leader');
+    // No node copies this database, so the emptied one must not wait for it.
+    if (region === undefined) await createAgain(n1, '_replicator', 'multi-leader');
     await eventually(
       async () => (await call(n3.url, 'GET', '/notes')).body.doc_count === documents,
       'n3 has all',

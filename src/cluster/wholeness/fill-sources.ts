@@ -48,11 +48,11 @@ interface Progress extends Pick<Source, 'progress'> {
   readonly awaited: string;
 }
 
-/** The cluster's multi-leader databases. */
+/** The cluster's multi-leader databases. No node copies `_replicator`, whatever its strategy. */
 export function pulledDatabases(databases: FillSourcesContext['databases']): readonly string[] {
   return databases.names().filter((name) => {
     const replication = databases.replication(name);
-    return isPulled(replication) && replication.reference !== undefined;
+    return isPulled(replication) && replication.reference !== undefined && name !== '_replicator';
   });
 }
 
