@@ -106,6 +106,21 @@ describe('more jobs than may run', () => {
     expect(stateOf(third)).toBe('running');
   });
 
+  test('cost a few looks each when another one is added', () => {
+    let looks = 0;
+    const origin = {
+      get kind() {
+        looks += 1;
+        return 'request' as const;
+      },
+    };
+    for (const target of ['b', 'c']) scheduler.add(request('a', target), origin, () => undefined);
+    for (let at = 0; at < 100; at += 1) add('a', `waiting-${at}`);
+    looks = 0;
+    add('a', 'd');
+    expect(looks).toBeLessThan(10);
+  });
+
   test('links between nodes wait for nobody', () => {
     add('a', 'b');
     add('a', 'c');

@@ -176,8 +176,12 @@ export class Scheduler {
   /** Decides which jobs run now. */
   #evaluate(): void {
     if (this.#closed) return;
+    let room = this.#room();
     for (const job of this.#jobs.values()) {
-      if (job.state === 'pending' && (job.origin.kind === 'peer' || this.#hasRoom())) this.#start(job);
+      const needsRoom = job.origin.kind !== 'peer';
+      if (job.state !== 'pending' || (needsRoom && room <= 0)) continue;
+      if (needsRoom) room -= 1;
+      this.#start(job);
     }
     const someWait = [...this.#jobs.values()].some((job) => job.state === 'pending');
     if (someWait && this.#cancelTurn === undefined) {
@@ -185,11 +189,12 @@ export class Scheduler {
     }
   }
 
-  #hasRoom(): boolean {
+  /** The number of further jobs that may run. */
+  #room(): number {
     const running = [...this.#jobs.values()].filter(
       (job) => job.state === 'running' && job.origin.kind !== 'peer',
     );
-    return running.length < this.#options.jobsMax;
+    return this.#options.jobsMax - running.length;
   }
 
   /** The jobs that have run longest stop for waiting ones. A one-shot job continues, because it ends by itself. */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openTestDatabases, write } from '../../database/test-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { ReplicationRequest } from '../replication-request.ts';
@@ -33,4 +33,32 @@ test('documents of a deleted database do not move into a new one of its name', a
   movingIn.start();
   movingIn.close();
   expect(moved).toEqual([{ kind: 'local', name: 'notes-local-2' }]);
+});
+
+test('many replicas move a few at a time, until all are gone', async () => {
+  const databases = await openTestDatabases();
+  const [strategy, incarnation] = ['multi-leader', 'a'.repeat(16)] as const;
+  for (let reference = 1; reference <= 100; reference += 1) {
+    const name = `person-${reference}`;
+    await databases.create(name, {
+      incarnation,
+      replication: { strategy, reference, identity: name, region: 'n1#a' },
+    });
+    const replication = { strategy, movesInto: name, movesIntoIdentity: name };
+    await write(await databases.create(`${name}-local-1`, { incarnation, replication }), 'own', {});
+  }
+  const add = vi.fn((_request, _origin, onEnd) => setImmediate(onEnd, { outcome: { kind: 'completed' } }));
+  const movingIn = new MovingIn({
+    databases,
+    moving: new MovingReplicas(databases),
+    scheduler: { add, jobIdOf: () => '' } as never,
+    clock: systemClock,
+    log: { info: () => {}, warn: () => {}, error: () => {} },
+    onDefect: (error) => expect.fail(String(error)),
+  });
+  onTestFinished(() => movingIn.close());
+  movingIn.start();
+  expect(add).toHaveBeenCalledTimes(32);
+  await vi.waitUntil(() => databases.count === 100, { timeout: 20_000 });
+  expect(add).toHaveBeenCalledTimes(100);
 });

@@ -19,6 +19,8 @@ const lookMs = 1_000;
 const exchangeMs = 10;
 /** A replica with documents that the region refuses is tried again after this time. */
 const retryMs = 60_000;
+/** The replications of users share the scheduler with these, and new databases of the cluster wait behind each deletion. */
+const movedAtOnce = 32;
 
 export interface MovingInContext {
   readonly databases: Databases;
@@ -67,11 +69,12 @@ export class MovingIn {
     this.#lookAfter(databases.isExchanging ? exchangeMs : lookMs);
     if (databases.isExchanging) return;
     for (const name of moving.names()) {
+      if (this.#jobs.size >= movedAtOnce) return;
       const into = moving.targetOf(name);
       const isEarly = clock.monotonic() < (this.#retryAt.get(name) ?? 0);
       if (into === undefined || isEarly || this.#jobs.has(name)) continue;
       const finish = (work: Promise<void>) =>
-        void work.finally(() => this.#jobs.delete(name)).catch(onDefect);
+        void work.finally(() => this.#jobs.delete(name)).then(() => this.#lookAfter(0), onDefect);
       // A node that had an empty disk has one empty replica for each database.
       if (databases.get(name).place === 0) {
         this.#jobs.set(name, undefined);
