@@ -12,6 +12,7 @@ import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
 import { decodeComparisonAnswer, encodeComparison } from './comparison-codec.ts';
 import {
   type Answer,
@@ -58,6 +59,8 @@ export interface ComparisonResult extends SessionCounts {
 
 const answerMsMax = 15_000;
 const documentsPerQuestion = 100;
+/** Reading a bucket takes several turns of the event loop, and each turn of a busy node is long. */
+const bucketsAtOnce = 16;
 const batchLimits = { itemsMax: 100, bytesMax: batchBytesMax };
 
 /** A failed exchange; the next round finds the differences that are left. */
@@ -243,9 +246,11 @@ async function entriesOf(
   { database }: Pick<ReplicaSet, 'database'>,
   buckets: readonly number[],
 ): Promise<readonly BucketEntry[]> {
-  const entries: BucketEntry[] = [];
-  for (const bucket of buckets) entries.push(...((await database.leaderless?.tree.entries(bucket)) ?? []));
-  return entries;
+  const entries: BucketEntry[][] = new Array(buckets.length);
+  await eachSideBySide(buckets.entries(), bucketsAtOnce, async ([at, bucket]) => {
+    entries[at] = (await database.leaderless?.tree.entries(bucket)) ?? [];
+  });
+  return entries.flat();
 }
 
 function inParts<Item>(items: readonly Item[]): Item[][] {
