@@ -17,6 +17,7 @@ import type {
   QuorumReadAnswer,
   ReplicaStanding,
   ReplicaStatus,
+  UnfilledReplica,
 } from '../services/leaderless-services.ts';
 import type { ActiveTask, OwnerReplacement } from '../services/services.ts';
 import type { Strategy } from '../services/strategy.ts';
@@ -92,9 +93,13 @@ export class Replicas implements LeaderlessServices, Strategy {
   }
 
   /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */
-  unfilled(): readonly { readonly name: string; readonly isDiskLost: boolean }[] {
+  unfilled(): readonly UnfilledReplica[] {
     const sets = this.sets.unfilled();
-    return sets.map(({ database: { name } }) => ({ name, isDiskLost: this.sets.isDiskLost(name) }));
+    return sets.map(({ database: { name }, owners }) => ({
+      name,
+      isDiskLost: this.sets.isDiskLost(name),
+      removedOwner: owners.find((owner) => !this.sets.isMember(owner)),
+    }));
   }
 
   /** Owners that probably answer, the best one first. */

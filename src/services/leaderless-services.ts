@@ -126,3 +126,11 @@ export interface LeaderlessFigures {
   readonly rounds: Readonly<Record<ComparedReplica['outcome'], number>>;
   readonly phi: ReadonlyMap<string, number>;
 }
+
+/** A replica of this node that is being filled. */
+export interface UnfilledReplica {
+  readonly name: string;
+  readonly isDiskLost: boolean;
+  /** An owner that has left the cluster, and whose place no node has taken. */
+  readonly removedOwner: string | undefined;
+}

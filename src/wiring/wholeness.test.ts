@@ -1,7 +1,9 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { NodeStage, openStage } from '../cluster/wholeness/stage.ts';
 import { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
 import { openTestDatabases, write } from '../database/test-database.ts';
+import { settingsFrom } from '../leaderless/core/presets.ts';
+import { closeReplicaNodes, startReplica } from '../leaderless/test-replicas.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
 import { systemClock } from '../runtime/system-clock.ts';
@@ -59,4 +61,29 @@ test('a node that crashes while it is being filled goes on in the same stage', a
   expect(copying.now).toBe('copying');
   await copying.enter('whole');
   expect((await restart()).now).toBe('returning');
+});
+
+test('an emptied node is ready although a leaderless replica waits for an owner that was removed', async () => {
+  onTestFinished(closeReplicaNodes);
+  const names = ['n1', 'n2', 'n3'];
+  let members = names;
+  const { databases, replicas, store } = await startReplica('n1', {
+    names,
+    members: () => members,
+    settings: settingsFrom({}, 3),
+    disk: '11111111',
+  });
+  const wholeness = new NodeWholeness({
+    databases,
+    moving: new MovingReplicas(databases),
+    stage: new NodeStage(store, 'whole'),
+    cluster: { hasDocuments: () => true, isFounding: () => false },
+    region: { place: 'alone' },
+    leaderless: replicas,
+    drops: { isDue: () => false },
+    clock: systemClock,
+  });
+  expect(wholeness.lack()?.isReady).toBe(false);
+  members = ['n1', 'n2'];
+  expect(wholeness.lack()).toEqual({ isReady: true, reason: expect.stringContaining('the place of n3') });
 });

@@ -6,7 +6,7 @@ import { failure, type TercetError } from '../../errors.ts';
 import { type Gap, gapOf, type RegionPlace, silenceMsMax, type Use } from '../../replication/wholeness.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { LeaderlessServices } from '../../services/leaderless-services.ts';
+import type { LeaderlessServices, UnfilledReplica } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import type { Lack, Wholeness } from '../../services/wholeness.ts';
 import { isLogged, isPulled } from '../../strategies.ts';
@@ -25,7 +25,7 @@ export interface WholenessContext {
     lackedBy(database?: string): string | undefined;
   };
   readonly leaderless: Pick<LeaderlessServices, 'place'> & {
-    unfilled(): readonly { readonly name: string; readonly isDiskLost: boolean }[];
+    unfilled(): readonly UnfilledReplica[];
   };
   readonly drops: Pick<Drops, 'isDue'>;
   readonly clock: Clock;
@@ -57,10 +57,13 @@ export class NodeWholeness implements Wholeness {
     const [first] = unfilled;
     if (first === undefined) return undefined;
     const more = unfilled.length > 1 ? ` and ${unfilled.length - 1} more` : '';
+    const advice =
+      first.removedOwner === undefined ? '' : `. Add a node that takes the place of ${first.removedOwner}`;
     return {
-      reason: `this node is filling its replica of ${first.name}${more}, and asks other owners meanwhile`,
+      reason: `this node is filling its replica of ${first.name}${more}, and asks other owners meanwhile${advice}`,
       // All nodes may get replicas of a removed one at once. They stay ready, or a load balancer would have no node left.
-      isReady: !unfilled.some(({ isDiskLost }) => isDiskLost),
+      // A replica may wait for a removed owner for ever, and must not keep clients from all other databases.
+      isReady: !unfilled.some(({ isDiskLost, removedOwner }) => isDiskLost && removedOwner === undefined),
     };
   }
 
