@@ -163,7 +163,8 @@ test.each(['n1', 'n2'] as const)(
   },
 );
 
-test('a node goes on by itself when the one through which it entered a region was removed meanwhile', async () => {
+/** Opens n1, which waits to be taken into the group of n2. */
+async function openWaiting() {
   const store = createMemoryStore();
   const group = nodeIdOf('n2', 'b'.repeat(32));
   const record = { cluster: 'c'.repeat(32), name: 'seoul', group, member: 'a'.repeat(32), through: ['n2'] };
@@ -171,6 +172,32 @@ test('a node goes on by itself when the one through which it entered a region wa
   await writeGroup({ store, group: regionGroup }, { founders: [group], isJoining: true });
   const node = await open(store, 'seoul');
   expect(node.region.standing().group).toBe(group);
+  return { group, node };
+}
+
+test('two emptied nodes do not wait for each other to be taken into a group that has ended', async () => {
+  const { group, node } = await openWaiting();
+  node.other = { region: 'seoul', group, members: [], leader: undefined };
+  node.region.start();
+  await expect.poll(() => node.region.standing().leader).toBe('n1');
+});
+
+test('a node does not join again the group that a removed node named last', async () => {
+  const { group, node } = await openWaiting();
+  node.other = { region: 'seoul', group, members: ['n2'], leader: 'n2' };
+  node.region.start();
+  await expect.poll(() => node.region.isPresent('n2')).toBe(true);
+  node.removeOther();
+  await expect.poll(() => node.region.standing().group).toBeUndefined();
+  const groups: unknown[] = [];
+  node.region.onChange(() => groups.push(node.region.standing().group));
+  // Leaving tells of a change twice, so the third call belongs to a later round.
+  await expect.poll(() => groups.length).toBeGreaterThan(2);
+  expect(groups).not.toContain(group);
+});
+
+test('a node goes on by itself when the one through which it entered a region was removed meanwhile', async () => {
+  const { node } = await openWaiting();
   node.removeOther();
   node.region.start();
   await expect.poll(() => node.region.standing().group).toBeUndefined();

@@ -329,11 +329,14 @@ export class Region implements RegionServices {
   #isStranded({ group, record, since }: Membership): boolean {
     const { awaitsAdmission, founded } = group.status();
     const others = this.others();
+    // Two emptied members both name the group while they wait, and neither can take the other one in.
+    const isInGroup = (standing: RegionStanding | undefined) =>
+      standing?.group === record.group && standing.members.length > 0;
     const haveLeft = record.through.every(
       (name) =>
         name === this.#context.self ||
         this.#isGivenUp(name) ||
-        (this.isPresent(name) && others.get(name)?.group !== record.group),
+        (this.isPresent(name) && !isInGroup(others.get(name))),
     );
     if (awaitsAdmission && haveLeft) return true;
     return !founded && this.#context.clock.monotonic() - since >= strandedMs;
@@ -355,7 +358,8 @@ export class Region implements RegionServices {
         const decision = decideRegion({
           self,
           region,
-          others,
+          // The last answer of a removed node may name a group that has ended.
+          others: new Map([...others].filter(([name]) => this.isPresent(name) || this.#isMember(name))),
           isPatienceOver,
           isFilling: isFilling(this.#context.stage.now),
         });
