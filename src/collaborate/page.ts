@@ -25,7 +25,7 @@ import { emptyText } from '../document/live-text.ts';
 import type { Digest } from '../document/revision.ts';
 import { noteClashes } from '../document/text-clashes.ts';
 import { assert, failure, TercetError } from '../errors.ts';
-import { pause } from '../runtime/pause.ts';
+import { pause, waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
 import { Audience } from './audience.ts';
@@ -209,7 +209,7 @@ export class Page {
   async #load(): Promise<void> {
     const { clock, limits } = this.#context;
     // A page that is open elsewhere has more than the document. A slow node need not be waited for: it is never too late to join.
-    await Promise.race([this.#others.join(), pause(clock, limits.joinMsMax)]);
+    await waitAtMost(clock, limits.joinMsMax, this.#others.join());
     if (!this.#stored.isTaken) this.#takeIn();
     else if (!this.#stored.hasAllOf(this.doc)) this.#saving.changed();
     this.#isLoaded = true;

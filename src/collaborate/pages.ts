@@ -11,7 +11,7 @@ import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import type { Log } from '../runtime/log.ts';
-import { pause } from '../runtime/pause.ts';
+import { waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
 import { closeCodes, Editor, EditorSocket } from './editor.ts';
@@ -110,7 +110,7 @@ export class Pages implements Collaboration {
     const storing = pages.map((page) =>
       page.saveNow().catch((error: unknown) => this.#tellOfFailure(error, page)),
     );
-    await Promise.race([Promise.all(storing), pause(this.#context.clock, this.#limits.closeMsMax)]);
+    await waitAtMost(this.#context.clock, this.#limits.closeMsMax, Promise.all(storing));
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
   }
 

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { type OpenOptions, openNode } from '../../src/node.ts';
 import { openTestCluster } from '../../src/testing.ts';
 
@@ -70,4 +70,15 @@ it('opens three nodes that go on without their leader', async () => {
   expect((await nodes[2]!.fetch('/shop/lamp', put({ left: 2 }))).status).toBe(201);
   await nodes[0]!.close();
   expect(await (await nodes[1]!.fetch('/shop/lamp')).json()).toMatchObject({ left: 2 });
+});
+
+it('leaves no timer that keeps the process alive after it has closed', async () => {
+  const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')];
+  const node = await open();
+  set.mockClear();
+  await node.close();
+  const cleared = clear.mock.calls.flat();
+  const left = set.mock.calls.filter((_, at) => !cleared.includes(set.mock.results[at]?.value));
+  // Short timers have fired by themselves.
+  expect(left.map(([, ms = 0]) => ms).filter((ms) => ms > 1_000)).toEqual([]);
 });
