@@ -284,8 +284,11 @@ export class Database {
   /** @throws TercetError bad_request for a `since` that is no token */
   changes(query: ChangesQuery): AsyncIterable<ChangesBatch> {
     this.#mustExist();
+    const { digest, keys, store } = this.#context;
     const context = {
-      ...this.#context,
+      digest,
+      keys,
+      store,
       position: () => this.#position(),
       positionAt: (place: number) => this.#positionAt(place),
       buckets: this.#buckets,

@@ -21,7 +21,6 @@ export function linkNameOf({ name, region }: LinkedPeer): string {
  */
 export function pullFrom(peer: LinkedPeer, database: string, into?: string): ReplicationRequest {
   return {
-    ...replicationDefaults,
     source: {
       kind: 'remote',
       url: `${peer.url}/${encodeURIComponent(database)}`,
@@ -34,6 +33,8 @@ export function pullFrom(peer: LinkedPeer, database: string, into?: string): Rep
       name: database,
       ...(into !== undefined && { identity: `region:${into}/${database}` }),
     },
+    // V8 is slow to add members to a literal that begins with a spread, and a stream calls this for each checkpoint.
+    ...replicationDefaults,
     continuous: true,
     // Each page of changes costs a round trip, which may be long between regions.
     batchRows: 4_000,
