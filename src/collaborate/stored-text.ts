@@ -27,7 +27,7 @@ import {
   textMember,
 } from '../document/live-text.ts';
 import { mergeSides } from '../document/merged-text.ts';
-import { commonAncestor } from '../document/resolve.ts';
+import { ancestryIn, commonAncestor } from '../document/resolve.ts';
 import { type Digest, generationOf, type Revision, revisionOf } from '../document/revision.ts';
 import { nodeOf } from '../document/revision-graph.ts';
 import { noteClashes } from '../document/text-clashes.ts';
@@ -134,17 +134,20 @@ export class StoredText {
     this.#taken = { revisions: revision, state };
   }
 
-  /** The text of a conflict that the next revision settles. The rule `text` comes to the same one. */
+  /** The text of a conflict that the next revision settles. Editors need one even where the rule `text` gives up. */
   #merged(sides: readonly Side[]): Doc {
     const { database, digest, id } = this.#context;
     const live = sides.map(({ revision }) => revision);
-    const base = database.preview((turn) => baseOf(turn, turn.head(id)!, live));
-    const before = base.kind === 'known' ? (readJsonText(base.body) as JsonObject) : {};
-    return mergeSides(
-      sides.map(({ body }) => body),
-      before,
-      digest,
-    );
+    return database.preview((turn) => {
+      const base = baseOf(turn, turn.head(id)!, live);
+      const before = base.kind === 'known' ? (readJsonText(base.body) as JsonObject) : {};
+      return mergeSides(
+        sides.map(({ body }) => body),
+        before,
+        digest,
+        ancestryIn(base),
+      ).doc;
+    });
   }
 
   /** The text of leaves that may each get more revisions. Every revision is an edit of its own, so it enters the page once. */

@@ -1,8 +1,11 @@
 /** Settles siblings in the turn that makes them, by the rule of a leaderless database (document/resolve.ts). */
 
+import { readJsonText } from '../document/json-text.ts';
+import type { JsonObject } from '../document/json-values.ts';
 import { commonAncestor, type MergeBase, type ResolvableLeaf, resolve } from '../document/resolve.ts';
 import { type Digest, generationMax, generationOf, type Revision } from '../document/revision.ts';
 import { addRevision, nodeOf, type RevisionNode } from '../document/revision-graph.ts';
+import { ancestryOf } from '../document/text-ancestry.ts';
 import { assert } from '../errors.ts';
 import { settle } from './placing.ts';
 import type { Head } from './records.ts';
@@ -62,5 +65,10 @@ export function baseOf(turn: Turn, { graph, id }: Head, live: readonly Revision[
   const isStored = ancestor !== 'stemmed' && nodeOf(graph, ancestor)?.stored === true;
   const record = isStored ? turn.body(id, ancestor) : undefined;
   if (record === undefined) return { kind: 'lost' };
-  return { kind: 'known', body: record.body, attachments: record.attachments };
+  const bodyOf = (revision: Revision) => {
+    const found = nodeOf(graph, revision)?.stored === true ? turn.body(id, revision) : undefined;
+    return found && (readJsonText(found.body) as JsonObject);
+  };
+  const ancestry = () => ancestryOf(graph, live, bodyOf);
+  return { kind: 'known', body: record.body, attachments: record.attachments, ancestry };
 }

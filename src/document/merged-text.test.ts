@@ -1,9 +1,18 @@
-import { expect, it } from 'vitest';
+import fc from 'fast-check';
+import { assert, expect, it } from 'vitest';
 import { digest128 } from '../runtime/digest.ts';
 import type { JsonObject } from './json-values.ts';
+import { openBody, storedText } from './live-text.ts';
 import { mergedText } from './merged-text.ts';
+import type { Revision } from './revision.ts';
+import { addRevision, emptyGraph } from './revision-graph.ts';
+import { ancestryOf } from './text-ancestry.ts';
 
-const merged = (base: JsonObject, ...sides: JsonObject[]) => mergedText(sides, base, digest128);
+function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
+  const merge = mergedText(sides, base, digest128);
+  assert(merge !== 'conflict');
+  return merge;
+}
 
 it.each([
   ['in two places', 'tea\neggs\nmilk\n', 'tea\neggs\nmilk\nham\n'],
@@ -25,4 +34,51 @@ it.each([
 it('a line stays although a line of the other side begins with its words', () => {
   const { text } = merged({ text: 'tea' }, { text: 'tea\nmilk' }, { text: 'tea\nmilk chocolate' });
   expect(String(text).split('\n').sort()).toEqual(['milk', 'milk chocolate', 'tea']);
+});
+
+it('merges of different revisions of a device come to its last text', () => {
+  const change = fc.record({
+    at: fc.integer({ min: 1, max: 4 }),
+    kind: fc.constantFrom('line', 'word', 'delete'),
+  });
+  const story = fc.property(fc.tuple(change, change), fc.boolean(), (changes, hasState) => {
+    let graph = emptyGraph;
+    const bodies = new Map<Revision, JsonObject>();
+    const add = (generation: number, body: JsonObject, ...parents: Revision[]) => {
+      const revision = `${generation}-${bodies.size}` as Revision;
+      bodies.set(revision, body);
+      ({ graph } = addRevision(graph, { revision, parents, deleted: false, stored: true }));
+      return revision;
+    };
+    const lines = ['List', 'tea', 'toast', 'meat'];
+    const text = lines.join('\n');
+    const base = hasState ? storedText(openBody({ text }, digest128)) : { text };
+    const other = { ...base, text: `My ${text}` };
+    let device = add(1, base);
+    const side = add(2, other, device);
+    const merges = changes.map(({ at, kind }, step) => {
+      if (kind === 'delete') lines.splice(at, 1);
+      else if (kind === 'line') lines.splice(at, 0, `t${step}t`);
+      else lines[Math.min(at, lines.length - 1)] += ` t${step}t`;
+      const body = { ...base, text: lines.join('\n') };
+      device = add(2 + step, body, device);
+      return add(3 + step, merged(base, other, body), device, side);
+    });
+    const ancestry = ancestryOf(graph, merges, (revision) => bodies.get(revision));
+    const sides = merges.map((revision) => bodies.get(revision)!);
+    expect(ancestry.bodies).toHaveLength(2);
+    for (const ancestor of ancestry.bodies)
+      expect(mergedText(sides, ancestor, digest128, ancestry)).toMatchObject({
+        text: `My ${lines.join('\n')}`,
+      });
+  });
+  fc.assert(story, { seed: 1, numRuns: 150 });
+});
+
+it.each([
+  ['double a word', 'List\ntea\n', 'List\ntea\nham\n', 'List\ntea\nham roll\n'],
+  ['lose a letter', 'List\ntea\nham', 'List\ntea', 'List\ntea rum'],
+])('the conflict stays when the ancestors are gone and the merge would %s', (_, text, early, late) => {
+  const merges = [early, late].map((side) => merged({ text }, { text: `My ${text}` }, { text: side }));
+  expect(mergedText(merges, {}, digest128, { bodies: [], isComplete: false })).toBe('conflict');
 });

@@ -1,12 +1,14 @@
 /**
- * Merges the texts of conflicting revisions character by character, by the state of Yjs or by what each side changed. There is no
- * conflict that this cannot settle: of two edits in the same place, both stay.
+ * Merges the texts of conflicting revisions character by character, by the state of Yjs or by what each side changed. Of two
+ * edits in the same place, both stay.
  *
  *     before   Hello world
  *     sides    Hello brave world │ Hello world!     merged   Hello brave world!
  *
- * 1. A merge looks only at the sides and their base. Nodes do not always know the same revisions in between.
- * 2. A merge of related states has all their edits, and inserts nothing. So nodes that merge each other's merges come to an end.
+ * 1. A merge looks only at the sides and their common ancestors. Nodes do not always know the same revisions in between.
+ * 2. A merge of related states has all their edits, and inserts only to correct a guess. So nodes that merge each other's merges
+ *    come to an end.
+ * 3. States may hold different guesses of one change. The plain texts then correct the merge, or the conflict stays: see word-merge.ts.
  */
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
@@ -32,22 +34,91 @@ import { removeRepeatedEdits } from './repeated-edits.ts';
 import type { Digest } from './revision.ts';
 import { addClashes, clashesOf, noteClashes } from './text-clashes.ts';
 import { commonLines } from './text-differences.ts';
+import { fitsSides, keepsWordsOf, mergeWords } from './word-merge.ts';
 
 const depthMax = Number.MAX_SAFE_INTEGER;
+
+export interface Ancestry {
+  /** The nearest common ancestors that are stored. */
+  readonly bodies: readonly JsonObject[];
+  /** Whether these have everything that any two sides share. */
+  readonly isComplete: boolean;
+  /** Their merged text, if it is certain. */
+  readonly text?: string | undefined;
+}
 
 /**
  * The members of a merge that hold its text.
  * @param base the body from which all sides come; empty if there is none, or if it is not known
  */
-export function mergedText(sides: readonly JsonObject[], base: JsonObject, digest: Digest): JsonObject {
+export function mergedText(
+  sides: readonly JsonObject[],
+  base: JsonObject,
+  digest: Digest,
+  ancestry?: Ancestry,
+): JsonObject | 'conflict' {
   const [first] = sides;
   if (first === undefined || sides.every((side) => hasSameText(side, first)))
     return membersOf(first ?? {}, isOfText);
-  return storedText(mergeSides(sides, base, digest));
+  const { doc, isSound } = mergeSides(sides, base, digest, ancestry);
+  return isSound ? storedText(doc) : 'conflict';
 }
 
 /** The shared text of {@link mergedText}. @param sides at least one */
-export function mergeSides(sides: readonly JsonObject[], base: JsonObject, digest: Digest): Doc {
+export function mergeSides(
+  sides: readonly JsonObject[],
+  base: JsonObject,
+  digest: Digest,
+  ancestry: Ancestry = { bodies: [base], isComplete: true, text: plainTextOf(base) },
+): { readonly doc: Doc; readonly isSound: boolean } {
+  const doc = mergeEdits(sides, base, digest);
+  const isLive = wasEditedLive(doc);
+  const mayDiffer = ancestry.bodies.some((body) => isGuessedOtherwise(body, sides, digest));
+  if (isLive && !mayDiffer) return { doc, isSound: true };
+  const texts = sides.map(plainTextOf);
+  const merge = sharedText(doc);
+  if (new Set(texts).size === 1) {
+    if (merge === texts[0]) return { doc, isSound: true };
+    // Corrections by several nodes could need corrections without end. So one state goes on, unless editors hold the others.
+    return isLive
+      ? { doc, isSound: false }
+      : { doc: openBody(withLongestState(sides), digest), isSound: true };
+  }
+  const keepsWords = (text: string) =>
+    ancestry.bodies.every((body) => keepsWordsOf(plainTextOf(body), text, texts));
+  const wanted = ancestry.text === undefined ? undefined : mergeWords(ancestry.text, texts);
+  if (wanted === merge && keepsWords(merge)) return { doc, isSound: true };
+  // No merge is a plain revision, so corrections end when the devices stop writing.
+  if (wanted !== undefined && ancestry.bodies.some(isPlain) && keepsWords(wanted) && fitsSides(wanted, texts))
+    return { doc: rewriteText(doc, wanted, digest), isSound: true };
+  const isCertain = ancestry.isComplete && !mayDiffer;
+  return { doc, isSound: keepsWords(merge) && (isCertain || fitsSides(merge, texts)) };
+}
+
+/** Whether the state is old or missing, so that nodes have to guess the edits. */
+function isPlain(body: JsonObject): boolean {
+  const own = openState(body);
+  return own === undefined || sharedText(own) !== plainTextOf(body);
+}
+
+/** Whether a side has the words of this ancestor from other edits than the ancestor itself. */
+function isGuessedOtherwise(ancestor: JsonObject, sides: readonly JsonObject[], digest: Digest): boolean {
+  const origin = openBody(ancestor, digest);
+  return sides.some((side) => {
+    const own = openState(side);
+    return own !== undefined && !hasAllOf(own, origin) && !hasAllOf(origin, own);
+  });
+}
+
+function withLongestState(sides: readonly JsonObject[]): JsonObject {
+  const stateOf = (side: JsonObject) => canonicalJson(side[stateMember] ?? '', depthMax);
+  return sides.reduce((best, side) => {
+    const [a, b] = [stateOf(best), stateOf(side)];
+    return b.length > a.length || (b.length === a.length && b > a) ? side : best;
+  });
+}
+
+function mergeEdits(sides: readonly JsonObject[], base: JsonObject, digest: Digest): Doc {
   const origin = openBody(base, digest);
   const withState: Doc[] = [];
   const plain: string[] = [];

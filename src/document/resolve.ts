@@ -23,7 +23,7 @@ import { canonicalJson } from './canonical-json.ts';
 import type { AttachmentStub } from './document.ts';
 import { readJsonText } from './json-text.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
-import { areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
+import { type Ancestry, areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
 import {
   compareRevisions,
   type Digest,
@@ -63,7 +63,13 @@ export type Resolution =
 export type MergeBase =
   | { readonly kind: 'none' }
   | { readonly kind: 'lost' }
-  | { readonly kind: 'known'; readonly body: Uint8Array; readonly attachments: readonly AttachmentStub[] };
+  | {
+      readonly kind: 'known';
+      readonly body: Uint8Array;
+      readonly attachments: readonly AttachmentStub[];
+      /** Reads all nearest common ancestors, which only texts need. */
+      readonly ancestry?: () => Ancestry;
+    };
 
 /**
  * There is no need for a limit: parsed bodies were within it when they arrived, and a merge nests no deeper than its
@@ -205,7 +211,8 @@ function mergedBody(
   const bodies = live.map(({ body }) => parsed(body));
   const before = base.kind === 'known' ? parsed(base.body) : {};
   const isText = mergesText && bodies.every(hasTextOrNone);
-  const texts = isText ? mergedText(bodies, before, digest) : {};
+  const texts = isText ? mergedText(bodies, before, digest, ancestryIn(base)) : {};
+  if (texts === 'conflict') return 'conflict';
   const [others, ancestor] = isText ? [bodies.map(withoutText), withoutText(before)] : [bodies, before];
   // Sides that differ in their texts only need no ancestor.
   const isSame = new Set(others.map((members) => canonicalJson(members, depthMax))).size === 1;
@@ -214,6 +221,10 @@ function mergedBody(
   return fields === 'conflict'
     ? 'conflict'
     : encoder.encode(canonicalJson({ ...fields, ...texts }, depthMax));
+}
+
+export function ancestryIn(base: MergeBase): Ancestry | undefined {
+  return base.kind === 'known' ? base.ancestry?.() : { bodies: [], isComplete: base.kind === 'none' };
 }
 
 /** Merges objects member by member. Every other value, including an array, counts as one value. */
@@ -277,7 +288,7 @@ function compareTimes(a: Stamp | undefined, b: Stamp | undefined): number {
 }
 
 /** A revision and all its ancestors. It is stemmed when a path back ends before the first generation. */
-function lineageOf(
+export function lineageOf(
   graph: RevisionGraph,
   revision: Revision,
 ): { readonly known: ReadonlySet<Revision>; readonly isStemmed: boolean } {

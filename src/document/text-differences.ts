@@ -27,6 +27,8 @@ const differencesMax = 10_000;
 const wordsLengthMax = 200_000;
 
 const lines = /[^\r\n]*(?:\r\n?|\n)|[^\r\n]+/g;
+const linesAndEnds = /[^\r\n]+|\r\n?|\n/g;
+const letter = /[\p{L}\p{N}]/u;
 /** In scripts without spaces, each character counts as a word. */
 const words = /(?:(?![\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}]){1,100}|./gsu;
 /** A line that a text has twice may be unique in a part of it, so each unit has two passes. */
@@ -55,6 +57,19 @@ export function differences(before: string, after: string): readonly Difference[
   return found.length === 1 ? [whole] : found;
 }
 
+/** Differences that split no word. */
+export function wordDifferences(before: string, after: string): readonly Difference[] {
+  let found: readonly Difference[] = [{ index: 0, insert: after, remove: before }];
+  for (const unit of [linesAndEnds, linesAndEnds, words, words])
+    found = found.flatMap((part) => refined(part, unit));
+  return found.filter(({ insert, remove }) => insert !== remove);
+}
+
+/** The words of a text, without the spaces and signs between them. */
+export function wordsOf(text: string): readonly string[] {
+  return (text.match(words) ?? []).filter((word) => letter.test(word));
+}
+
 /** The lines that both texts have, in their order. Empty when these are only blank ones. */
 export function commonLines(one: string, other: string): string {
   const whole = { index: 0, remove: `${one}\n`, insert: `${other}\n` };
@@ -64,7 +79,7 @@ export function commonLines(one: string, other: string): string {
 }
 
 /** Undefined when the differences do not fit the text. */
-function applied(text: string, parts: readonly Difference[]): string | undefined {
+export function applied(text: string, parts: readonly Difference[]): string | undefined {
   let result = '';
   let at = 0;
   for (const { index, insert, remove } of parts) {
