@@ -82,3 +82,14 @@ it.each([
   const merges = [early, late].map((side) => merged({ text }, { text: `My ${text}` }, { text: side }));
   expect(mergedText(merges, {}, digest128, { bodies: [], isComplete: false })).toBe('conflict');
 });
+
+it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lines that end in %j', (end) => {
+  const list = (...lines: string[]) => ({ text: lines.join(end) });
+  const merge = merged(list('tea', 'milk'), list('hot tea', 'milk'), list('tea', 'hot milk'));
+  expect(merge).toMatchObject(list('hot tea', 'hot milk'));
+});
+
+it('the conflict stays when the sides have the same new word in different places of a line', () => {
+  const sides = [{ text: 'ham tea' }, { text: 'tea ham' }];
+  expect(mergedText(sides, { text: 'tea' }, digest128)).toBe('conflict');
+});

@@ -34,7 +34,7 @@ import { removeRepeatedEdits } from './repeated-edits.ts';
 import type { Digest } from './revision.ts';
 import { addClashes, clashesOf, noteClashes } from './text-clashes.ts';
 import { commonLines } from './text-differences.ts';
-import { fitsSides, keepsWordsOf, mergeWords } from './word-merge.ts';
+import { fitsSides, hasWordsOf, keepsWordsOf, mergeWords, repeatsInLine } from './word-merge.ts';
 
 const depthMax = Number.MAX_SAFE_INTEGER;
 
@@ -84,14 +84,18 @@ export function mergeSides(
       ? { doc, isSound: false }
       : { doc: openBody(withLongestState(sides), digest), isSound: true };
   }
+  // A node learns only one parent of a merge that it never had. So a new word of two sides may come from one revision.
   const keepsWords = (text: string) =>
+    !repeatsInLine(text, texts, plainTextOf(base)) &&
     ancestry.bodies.every((body) => keepsWordsOf(plainTextOf(body), text, texts));
   const wanted = ancestry.text === undefined ? undefined : mergeWords(ancestry.text, texts);
   if (wanted === merge && keepsWords(merge)) return { doc, isSound: true };
+  const isGuessed = ancestry.bodies.some(isPlain);
   // No merge is a plain revision, so corrections end when the devices stop writing.
-  if (wanted !== undefined && ancestry.bodies.some(isPlain) && keepsWords(wanted) && fitsSides(wanted, texts))
+  if (wanted !== undefined && isGuessed && keepsWords(wanted) && fitsSides(wanted, texts))
     return { doc: rewriteText(doc, wanted, digest), isSound: true };
-  const isCertain = ancestry.isComplete && !mayDiffer;
+  const mixesGuesses = isGuessed && !sides.every(isPlain) && !hasWordsOf(texts.join(' '), merge);
+  const isCertain = ancestry.isComplete && !mayDiffer && !mixesGuesses;
   return { doc, isSound: keepsWords(merge) && (isCertain || fitsSides(merge, texts)) };
 }
 

@@ -37,7 +37,7 @@ function withEachDifference(text: string, other: string, put: (part: Difference)
 }
 
 /** Whether the first text has each word at least as often as the second one. */
-function hasWordsOf(all: string, some: string): boolean {
+export function hasWordsOf(all: string, some: string): boolean {
   const counts = countWords(all);
   return [...countWords(some)].every(([word, count]) => count <= (counts.get(word) ?? 0));
 }
@@ -54,12 +54,13 @@ export function keepsWordsOf(ancestor: string, merge: string, sides: readonly st
 }
 
 /** Whether a line has a word more often than any line of the sides. Two merges may have put the same words in different orders. */
-function repeatsInLine(merge: string, sides: readonly string[]): boolean {
-  const countsOf = (text: string) => text.split('\n').flatMap((line) => [...countWords(line)]);
+export function repeatsInLine(merge: string, sides: readonly string[], exceptWordsOf = ''): boolean {
+  const excepted = countWords(exceptWordsOf);
+  const countsOf = (text: string) => text.split(/[\r\n]/).flatMap((line) => [...countWords(line)]);
   const most = new Map<string, number>();
   for (const side of sides)
     for (const [word, count] of countsOf(side)) most.set(word, Math.max(count, most.get(word) ?? 0));
-  return countsOf(merge).some(([word, count]) => count > (most.get(word) ?? 0));
+  return countsOf(merge).some(([word, count]) => count > (most.get(word) ?? 1) && !excepted.has(word));
 }
 
 function countWords(text: string): ReadonlyMap<string, number> {
