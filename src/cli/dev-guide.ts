@@ -95,7 +95,9 @@ function conflict({ nodes }: Guide): ThingToTry {
       `id=plan-$(date +%s); rev=$(curl -s -X PUT ${one.url}/notes/$id ${jsonHeader} -d '{}' | sed 's/.*"rev":"\\([^"]*\\).*/\\1/')`,
       `${untilThere} ${last.url}/notes/$id`,
       ...nodes.map(({ name, url }) => `${name}=$(${pidAt(url)})`),
-      `kill -STOP ${pids(nodes.slice(0, -1))}; ${edit(last, 'at one')}; kill -STOP $${last.name}`,
+      // A paused node has one question open, whose answer waits in its socket. This write is that answer, so the edit stays behind.
+      `kill -STOP ${pids(nodes.slice(0, -1))}; curl -s -X PUT ${last.url}/notes/$id-alone ${jsonHeader} -d '{}'`,
+      `${edit(last, 'at one')}; kill -STOP $${last.name}`,
       `kill -CONT $${one.name}; ${edit(one, 'at noon')}; kill -CONT ${pids(nodes.slice(1))}`,
       `until curl -s "${one.url}/notes/$id?explain_conflicts=true" | grep '"rule"'; do sleep 1; done`,
     ],
