@@ -62,7 +62,7 @@ describe('options', () => {
     ['--seed x', /--seed must be a whole number, not "x"/],
     ['--seed 1.5', /whole number/],
     ['--seed 9007199254740993', /whole number/],
-    ['--profile stormy', /no profile "stormy": choose all, calm/],
+    ['--profile stormy', /no profile "stormy": choose all, transactions, calm/],
     ['--canary yellow', /no canary "yellow" under all: choose ack-before-fsync/],
     ['--nodes 4', /3 or 5/],
     ['--jobs 0', /at least 1/],
