@@ -8,6 +8,7 @@
 
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import { TercetError } from '../errors.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import {
@@ -34,6 +35,11 @@ import { PeerStream } from './peer-stream.ts';
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
 export class PeerRefusal extends Error {
   override readonly name = 'PeerRefusal';
+}
+
+/** Turns an operating error into a refusal, for a request that a peer may repeat without harm. Any other error stays a defect. */
+export function asRefusal(cause: unknown): unknown {
+  return cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
 }
 
 export type MessageHandler = (from: string, kind: number, bytes: Uint8Array) => void;

@@ -11,7 +11,7 @@ import { leaderWaitMs } from '../config.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { asRefusal } from '../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { type PerUserSection, perUserSection } from '../per-user-settings.ts';
@@ -43,7 +43,7 @@ export class UserDatabases implements UserDatabaseServices {
     this.upkeep = new UserUpkeep({ ...context, section: () => this.section() });
     context.inbox.answer(messages.userDatabase, async (_, bytes) => {
       await this.upkeep.settle(Buffer.from(bytes).toString()).catch((cause: unknown) => {
-        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+        throw asRefusal(cause);
       });
       return new Uint8Array(0);
     });

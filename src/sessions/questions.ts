@@ -2,10 +2,9 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { asRefusal, PeerRefusal } from '../peers/peer-acceptor.ts';
 import { objectIn } from '../peers/peer-json.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
@@ -104,7 +103,7 @@ export class Questions {
           JSON.stringify(isHere ? await work(databases.get(name), question) : withoutReplica),
         );
       } catch (cause) {
-        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+        throw asRefusal(cause);
       }
     });
   }

@@ -14,7 +14,7 @@ import { failure, TercetError } from '../errors.ts';
 import type { LogContext, UsedLog } from '../log/replicated-log.ts';
 import { LoggedWrites } from '../log/writes/logged-writes.ts';
 import { messages } from '../peers/messages.ts';
-import { PeerRefusal } from '../peers/peer-acceptor.ts';
+import { asRefusal } from '../peers/peer-acceptor.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { isLogged } from '../strategies.ts';
 import { bringBack } from './recovery/bringing-back.ts';
@@ -100,5 +100,5 @@ async function serveRecovery(arrivals: RecoveredArrivals, bytes: Uint8Array): Pr
 
 /** The deposed leader offers refused writes again, which does no harm. Any other error is a defect. */
 function notTaken(cause: unknown): never {
-  throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+  throw asRefusal(cause);
 }

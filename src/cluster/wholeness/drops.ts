@@ -4,7 +4,7 @@ import type { Databases } from '../../database/databases.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { UnconfirmedWrites } from '../../replication/unconfirmed-writes.ts';
@@ -67,7 +67,7 @@ export class Drops {
     context.inbox.answer(messages.dropQuestion, async (_, bytes) => {
       const identity = Buffer.from(bytes).toString();
       await context.readBarrier().catch((cause: unknown) => {
-        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+        throw asRefusal(cause);
       });
       if (!this.#isHere(identity) || this.isDue(identity))
         throw new PeerRefusal('the database is not here, or is being dropped');

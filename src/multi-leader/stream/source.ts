@@ -2,10 +2,9 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
-import { TercetError } from '../../errors.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import type { Part } from '../../runtime/parts.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
@@ -86,7 +85,7 @@ export class StreamSource implements Part {
       } catch (cause) {
         // The store may close while a batch is being read.
         this.#mustBeOpen();
-        throw cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
+        throw asRefusal(cause);
       }
     });
   }
