@@ -148,6 +148,8 @@ export interface NodeOptions extends PerUserOptions {
   readonly tlsOptional?: boolean;
   /** Origins whose pages may call this node from a browser; `loopback` for those of this machine, `*` for all. Default: none. */
   readonly corsOrigins?: readonly string[];
+  /** Whether the node serves the console at `/_console/`, and leads browsers there. Default true. */
+  readonly console?: boolean;
   /** How long a signed-in user may be idle. Equal on all nodes. Default 1440, a day. */
   readonly sessionMinutes?: number;
   /** Messages from this level on go to standard error. Default `warn`; `tercet serve` takes `info`. */
@@ -212,6 +214,7 @@ export interface NodeSettings {
   readonly secret: string | undefined;
   readonly tls: TlsSettings;
   readonly corsOrigins: readonly string[];
+  readonly hasConsole: boolean;
   readonly sessionMs: number;
   /** The values of `couch_peruser` that options fix. */
   readonly perUser: ReadonlyMap<string, string>;
@@ -262,6 +265,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
     secret: options.secret,
     tls: tlsSettings(options),
     corsOrigins: (options.corsOrigins ?? []).map(originOf),
+    hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
     perUser: perUserValues(options),
     logLevel: options.logLevel ?? 'warn',

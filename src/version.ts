@@ -1,10 +1,13 @@
 import { createRequire } from 'node:module';
+import { dirname } from 'node:path';
 import { OptionsError } from './config.ts';
 
 const manifest = createRequire(import.meta.url)('tercet/package.json') as {
   readonly version: string;
   readonly engines: { readonly node: string };
 };
+
+export const packageDirectory = dirname(createRequire(import.meta.url).resolve('tercet/package.json'));
 
 /** The version of this package. */
 export const version = manifest.version;

@@ -30,6 +30,7 @@ test('every flag has its environment variable and its key in the config file, an
     advertise: 'http://127.0.0.1:2',
     'leader-choice': 'appointed',
     'follower-writes': 'refuse',
+    console: 'off',
     'read-lease': 'on',
     region: 'seoul',
     topology: 'ring',

@@ -78,6 +78,7 @@ export const serveFlags = {
     value: 'URL,URL',
     help: 'Origins whose pages may call this node from a browser: https://app.example.com,\napp://obsidian.md, loopback for the pages of this machine, * for all.',
   },
+  console: { value: 'SWITCH', help: 'off: no web console at /_console/ (default on).' },
   'session-minutes': {
     value: 'MINUTES',
     help: 'How long a signed-in user may be idle (default 1440, a day). The same on\nall nodes.',
@@ -163,6 +164,7 @@ function toOptions(
     tlsCa: one('tls-ca'),
     tlsOptional: readSwitch('tls-optional', one('tls-optional')),
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
+    console: readSwitch('console', one('console')),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
     perUser: readSwitch('per-user', one('per-user')),
     perUserStrategy: one('per-user-strategy'),

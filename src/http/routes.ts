@@ -11,6 +11,7 @@ import { changes } from './endpoints/changes.ts';
 import { changeCluster, deleteInCluster, showCluster } from './endpoints/cluster.ts';
 import { collaborate, issueEditorToken } from './endpoints/collaborate.ts';
 import { settleConflict, showConflicts } from './endpoints/conflicts.ts';
+import { serveConsole, serveUtils } from './endpoints/console.ts';
 import {
   createDatabase,
   deleteDatabase,
@@ -138,6 +139,8 @@ export const routes: Routes = {
   root: server('anyone', { GET: welcome }),
   server: new Map([
     ['_up', server('anyone', { GET: up })],
+    ['_console', server('anyone', { GET: serveConsole })],
+    ['_utils', server('anyone', { GET: serveUtils })],
     ['_uuids', server('anyone', { GET: uuids })],
     ['_membership', server('admin', { GET: membership })],
     ['_cluster_setup', server('admin', { GET: clusterState, POST: setUpCluster })],
@@ -205,6 +208,8 @@ export const routes: Routes = {
     '_scheduler',
     '_node',
     '_cluster',
+    '_console',
+    '_utils',
     '_all_docs',
     '_collaborate',
     '_design_docs',

@@ -495,6 +495,8 @@ export interface HttpSettings {
   readonly cors: CorsSettings | undefined;
   /** Whether the node's options set the origins, so that admins cannot change them over HTTP. */
   readonly isCorsByOption?: boolean;
+  /** Where the files of the console are. Undefined: the node offers no console. */
+  readonly consoleDirectory?: string | undefined;
   /** Limits that replace those of config.ts, for tests and operators. */
   readonly limits: HttpLimits;
 }

@@ -1,5 +1,6 @@
 /** Gives HTTP the parts of a node, and the facts that it tells about the node. */
 
+import { join } from 'node:path';
 import type { WrittenSettings } from '../access/written-settings.ts';
 import type { NodeSettings } from '../config.ts';
 import { type App, createApp } from '../http/app.ts';
@@ -10,7 +11,7 @@ import type { Log } from '../runtime/log.ts';
 import type { Services } from '../services/services.ts';
 import { diskRoom } from '../store/disk-room.ts';
 import type { Store } from '../store/store.ts';
-import { version } from '../version.ts';
+import { packageDirectory, version } from '../version.ts';
 import type { Network } from './network.ts';
 
 interface AppContext extends Network {
@@ -54,6 +55,7 @@ export function createNodeApp(
         return cors ?? writtenCorsSettings(written);
       },
       isCorsByOption: cors !== undefined,
+      consoleDirectory: settings.hasConsole ? join(packageDirectory, 'dist', 'console') : undefined,
       limits: settings.limits,
     },
     settings: written,

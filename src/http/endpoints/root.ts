@@ -8,6 +8,7 @@ import { sendJson, writeHead } from '../exchange/respond.ts';
 import { member } from '../input/json-guard.ts';
 import { count } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
+import { redirectToConsole, wantsConsole } from './console.ts';
 
 /**
  * Clients choose features by this version, so it names the CouchDB whose API this is. Tercet's own version is under `vendor`.
@@ -17,6 +18,10 @@ const uuidsMax = 1_000;
 const setUpBytesMax = 65_536;
 
 export function welcome(exchange: Exchange): void {
+  if (wantsConsole(exchange)) {
+    redirectToConsole(exchange);
+    return;
+  }
   const { node } = exchange.services;
   sendJson(exchange, 200, {
     couchdb: 'Welcome',

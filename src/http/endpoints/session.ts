@@ -8,7 +8,7 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { parseQuery } from '../input/query.ts';
-import { tellOfLostCookie } from '../request/browser-guard.ts';
+import { forwardedPrefix, tellOfLostCookie } from '../request/browser-guard.ts';
 import { cookieFor } from '../request/gate.ts';
 
 const signInBytesMax = 8_192;
@@ -47,8 +47,10 @@ export async function openSession(exchange: Exchange): Promise<void> {
 }
 
 export function closeSession(exchange: Exchange): void {
-  const closed = cookieFor(exchange, exchange.services.access.closedSessionCookie());
-  sendJson(exchange, 200, { ok: true }, ['Set-Cookie', closed]);
+  const closed = exchange.services.access.closedSessionCookie();
+  // A node of an earlier release sets its cookie for the whole host, and that one would keep the user signed in.
+  const ofHost = forwardedPrefix(exchange) === undefined ? [] : ['Set-Cookie', closed];
+  sendJson(exchange, 200, { ok: true }, ['Set-Cookie', cookieFor(exchange, closed), ...ofHost]);
 }
 
 function credentialsOf(contentType: string | undefined, bytes: Buffer): { name: string; password: string } {

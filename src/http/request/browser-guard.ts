@@ -84,6 +84,11 @@ export function isBehindTls({ request: { headers, socket } }: Exchange): boolean
   return /^https\b/i.test(String(proto ?? ''));
 }
 
+/** The path below which a proxy offers this node, without a slash at the end. Undefined: no proxy tells a plain path. */
+export function forwardedPrefix(exchange: Exchange): string | undefined {
+  return /^((?:\/[\w.~%@:+-]+)+)\/?$/.exec(exchange.header('x-forwarded-prefix') ?? '')?.[1];
+}
+
 /** For nodes where everybody is admin. @throws TercetError `forbidden` */
 export function requireLoopbackHost(exchange: Exchange): void {
   const hosts = hostHeaders(exchange);

@@ -14,7 +14,7 @@ import type { Database } from '../../database/database.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { countingCookies, isBehindTls, requireLoopbackHost } from './browser-guard.ts';
+import { countingCookies, forwardedPrefix, isBehindTls, requireLoopbackHost } from './browser-guard.ts';
 
 export type ServerLevel =
   /** Credentials are not even read: signing in, signing out. */
@@ -66,9 +66,13 @@ export function admitPrincipal(exchange: Exchange, principal: Principal): void {
   exchange.renewedCookie = renewed && cookieFor(exchange, renewed);
 }
 
-/** A `Set-Cookie` value for this client. A cookie set over TLS is marked `Secure`. */
+/**
+ * A `Set-Cookie` value for this client. A cookie set over TLS is marked `Secure`. Its path is the proxy's prefix, so that two
+ * clusters behind one host name do not replace each other's sessions.
+ */
 export function cookieFor(exchange: Exchange, setCookie: string): string {
-  return isBehindTls(exchange) ? `${setCookie}; Secure` : setCookie;
+  const cookie = setCookie.replace('; Path=/;', `; Path=${forwardedPrefix(exchange) ?? '/'};`);
+  return isBehindTls(exchange) ? `${cookie}; Secure` : cookie;
 }
 
 /** @throws TercetError `unauthorized`, `forbidden` */
