@@ -1,0 +1,78 @@
+/** The cluster with which a run begins, and the actions that change it. */
+
+export interface Setup {
+  readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
+  readonly places: readonly Place[];
+  /** The document of requests that name none. */
+  readonly document: string;
+  readonly settings: Settings;
+}
+
+export interface Place {
+  readonly name: string;
+  /** A phone is a client with a replica of its own. */
+  readonly kind: 'node' | 'client' | 'phone';
+  /** Lines between different regions are long. */
+  readonly region?: string;
+}
+
+/** Each strategy reads its own settings. */
+export interface Settings {
+  readonly ack?: Ack;
+  readonly isAppointed?: boolean;
+  readonly resolver?: 'keep' | 'merge';
+  readonly quorum?: Quorum;
+  readonly preset?: 'dynamo' | 'voldemort';
+}
+
+export interface Quorum {
+  readonly n: number;
+  readonly r: number;
+  readonly w: number;
+}
+
+export type Ack = 'async' | 'semi-sync' | 'sync';
+export type Consistency = 'eventual' | 'session' | 'linearizable';
+
+export type Action =
+  | Request
+  /** `restart` starts a node, and kills it first if it runs. `promote` needs a strategy with leaders. */
+  | { readonly kind: 'kill' | 'restart' | 'pause' | 'resume' | 'promote'; readonly node: string }
+  /** `isolate` cuts a place off from all nodes. Its clients still reach it. `rejoin` mends all its lines. */
+  | { readonly kind: 'isolate' | 'rejoin'; readonly node: string }
+  | { readonly kind: 'cut' | 'mend'; readonly from: string; readonly to: string; readonly isOneWay?: boolean }
+  /** Each message from or to the place takes `ms` longer. 0 ends that. */
+  | { readonly kind: 'slow'; readonly node: string; readonly ms: number }
+  /** The wall clock is `ms` ahead, and timers run at `percent` of the true speed, by default 100. */
+  | { readonly kind: 'skew'; readonly node: string; readonly ms: number; readonly percent?: number }
+  /** Leaderless only. R and W count from now on. A database gets its N at creation, so the last N counts for the whole run. */
+  | ({ readonly kind: 'quorum' } & Quorum)
+  /** `begin` opens every run. `heal` ends all faults. `leave` ends the script. */
+  | { readonly kind: 'begin' | 'heal' | 'leave' };
+
+/** `client` asks `node`. A phone uses its own replica, whichever node is named. */
+export type Request = { readonly client: string; readonly node: string; readonly document?: string } & (
+  | {
+      readonly kind: 'write';
+      readonly value: string;
+      /** Single-leader only. */
+      readonly ack?: Ack;
+      /** Multi-leader only: the line to replace, counted from 0. By default the value replaces all lines. */
+      readonly line?: number;
+    }
+  | { readonly kind: 'read'; readonly consistency?: Consistency }
+);
+
+export interface TimedAction {
+  /** Whole microseconds. The action follows everything else that happens at this time. */
+  readonly at: number;
+  readonly action: Action;
+}
+
+/** The choices of a person. Together with a story they give one run. */
+export interface Choices {
+  readonly seed: number;
+  readonly actions: readonly TimedAction[];
+  /** The run lasts at least until this time. It always outlasts the script and the last action. */
+  readonly until?: number;
+}
