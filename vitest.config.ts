@@ -10,6 +10,7 @@ export default defineConfig({
       'bench/**/*.test.ts',
       'simulation/**/*.test.ts',
       'examples/**/*.test.ts',
+      'console/**/*.test.ts',
     ],
     // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps.
     maxWorkers: 3,

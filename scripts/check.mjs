@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 const commands = [
   'tsc --noEmit',
   'tsc -p examples',
+  'tsc -p console',
   'biome check --error-on-warnings .',
   'knip',
   'node scripts/release.mjs',

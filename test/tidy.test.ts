@@ -8,7 +8,7 @@ import { parseSource, type SourceText } from './tidy/source-file.ts';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 function readTree(): SourceText[] {
-  const folders = ['src', 'test', 'bench', 'scripts', 'simulation', 'examples'];
+  const folders = ['src', 'test', 'bench', 'scripts', 'simulation', 'examples', 'console'];
   const present = readdirSync(root, { recursive: false, withFileTypes: true });
   const tops = present.filter((entry) => entry.isDirectory() && folders.includes(entry.name));
   const paths = tops.flatMap(({ name }) =>
@@ -16,7 +16,7 @@ function readTree(): SourceText[] {
   );
   return [...paths, 'vitest.config.ts']
     .map((path) => path.replaceAll('\\', '/'))
-    .filter((path) => /\.(ts|mjs)$/.test(path) && !/(^|\/)(node_modules|dist)\//.test(path))
+    .filter((path) => /\.(tsx?|mjs)$/.test(path) && !/(^|\/)(node_modules|dist)\//.test(path))
     .map((path) => ({ path, text: readFileSync(`${root}${path}`, 'utf8') }));
 }
 

@@ -13,6 +13,11 @@ export function makeExamples(): Promise<void> {
   return run('make-examples.mjs');
 }
 
+/** Builds the console where the build did not. */
+export function makeConsole(): Promise<void> {
+  return run('make-console.mjs');
+}
+
 async function run(script: string): Promise<void> {
   await promisify(execFile)(process.execPath, [join(root, 'scripts', script)]);
 }

@@ -1,0 +1,108 @@
+/**
+ * Every request of the console. A 401 opens the sign-in, and the request is repeated after it. A read goes on with the next
+ * node when one is silent. A write does not, because the silent node may have stored it.
+ */
+
+import { dictionary } from '../../examples/shared/language.ts';
+import { askedNode, leaveNode } from './nodes.ts';
+import { type Query, queryText } from './paths.ts';
+import { untilSignedIn } from './session.ts';
+
+const words = dictionary({
+  en: {
+    silent: 'The node does not answer.',
+    unknown: 'The node did not answer. It may have stored the change: check that before you try again.',
+  },
+  ko: {
+    silent: '노드가 응답하지 않습니다.',
+    unknown: '노드가 응답하지 않았습니다. 변경이 저장되었을 수 있으니 확인한 뒤 다시 시도하세요.',
+  },
+});
+
+export interface Asking {
+  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  readonly query?: Query;
+  /** A string is JSON already, and a blob goes as it is. Other values become JSON. */
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly signal?: AbortSignal | undefined;
+  /** For a POST that changes nothing. */
+  readonly isRead?: boolean;
+  /** A 401 is an error like others, and opens no dialog. */
+  readonly withoutSignIn?: boolean;
+  /** The node counts as silent when its answer does not begin in this time. */
+  readonly patienceMs?: number;
+}
+
+/** The node's refusal, with its reason as the message. The status is 0 when no node answered. */
+export class Refusal extends Error {
+  readonly status: number;
+
+  constructor(status: number, reason: string) {
+    super(reason);
+    this.status = status;
+  }
+}
+
+export function hasStatus(error: unknown, status: number): boolean {
+  return error instanceof Refusal && error.status === status;
+}
+
+/** Not for the bodies of documents: `JSON.parse` rounds long numbers. */
+export async function ask<T>(path: string, asking?: Asking): Promise<T> {
+  return (await request(path, asking)).json();
+}
+
+/** Gives a successful answer, or throws a {@link Refusal}. */
+export async function request(path: string, asking: Asking = {}): Promise<Response> {
+  let answer = await fromAnyNode(path, asking);
+  if (answer.status === 401 && !asking.withoutSignIn && (await untilSignedIn()))
+    answer = await fromAnyNode(path, asking);
+  if (answer.ok) return answer;
+  const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
+  throw new Refusal(answer.status, reason ?? error ?? `${answer.status} ${answer.statusText}`);
+}
+
+async function fromAnyNode(path: string, asking: Asking): Promise<Response> {
+  const node = askedNode.peek();
+  const answer = await fromNode(node, path, asking);
+  if (answer !== undefined) return answer;
+  const hasNext = await leaveNode(node);
+  if (!(asking.isRead ?? (asking.method ?? 'GET') === 'GET')) throw new Refusal(0, words().unknown);
+  const second = hasNext ? await fromNode(askedNode.peek(), path, asking) : undefined;
+  if (second === undefined) throw new Refusal(0, words().silent);
+  return second;
+}
+
+/** Undefined: the node is silent. */
+async function fromNode(node: string, path: string, asking: Asking): Promise<Response | undefined> {
+  const { method = 'GET', query = {}, body = null, headers, signal, patienceMs } = asking;
+  const patience = new AbortController();
+  const timer = patienceMs === undefined ? undefined : setTimeout(() => patience.abort(), patienceMs);
+  const sent = new Request(node + path + queryText(query), {
+    method,
+    credentials: 'include',
+    cache: 'no-store',
+    headers: {
+      accept: 'application/json',
+      ...(method !== 'GET' && { 'content-type': 'application/json' }),
+      ...headers,
+    },
+    body: body === null || typeof body === 'string' || body instanceof Blob ? body : JSON.stringify(body),
+    signal: signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]),
+  });
+  try {
+    const answer = await fetch(sent);
+    // A proxy answers for its dead node, and not in JSON.
+    return answer.status >= 502 && !isJson(answer) ? undefined : answer;
+  } catch (error) {
+    if (signal?.aborted) throw error;
+    return undefined;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function isJson(answer: Response): boolean {
+  return answer.headers.get('content-type')?.includes('json') === true;
+}

@@ -1,0 +1,5 @@
+import { Bar } from '../shell/bar.tsx';
+
+export function Laboratory() {
+  return <Bar />;
+}

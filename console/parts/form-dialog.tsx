@@ -1,0 +1,45 @@
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { Dialog } from '../../examples/shared/dialog.tsx';
+import { useAction } from './answers.ts';
+import { Problem } from './problem.tsx';
+
+interface FormDialogProps {
+  readonly title: string;
+  /** The word on the button. */
+  readonly verb: string;
+  readonly isDangerous?: boolean;
+  /** Gets the text of the fields by their names. The dialog closes when this succeeds, and shows its error otherwise. */
+  readonly onSubmit: (field: (name: string) => string) => Promise<unknown>;
+  readonly onClose: () => void;
+  readonly children: ComponentChildren;
+}
+
+/** A form above the page. It is open as long as it is rendered. */
+export function FormDialog({ title, verb, isDangerous, onSubmit, onClose, children }: FormDialogProps) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const action = useAction();
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    dialog.current?.querySelector<HTMLElement>('input:not([readonly]), select')?.focus();
+  }, []);
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    const fields = new FormData(event.currentTarget as HTMLFormElement);
+    void action.run(async () => {
+      await onSubmit((name) => String(fields.get(name) ?? ''));
+      dialog.current?.close();
+    });
+  };
+  return (
+    <Dialog title={title} reference={dialog} onClose={onClose}>
+      <form onSubmit={submit}>
+        {children}
+        <Problem of={action} />
+        <button type="submit" class={isDangerous ? 'danger' : 'main'} aria-busy={action.isBusy}>
+          {verb}
+        </button>
+      </form>
+    </Dialog>
+  );
+}

@@ -1,0 +1,22 @@
+import { dictionary } from '../../examples/shared/language.ts';
+
+const words = dictionary({ en: { again: 'Try again' }, ko: { again: '다시 시도' } });
+
+interface ProblemProps {
+  readonly of: { readonly error?: Error | undefined; readonly reload?: () => void };
+}
+
+/** The error of an answer or an action. It stands beside its cause until it is solved. */
+export function Problem({ of: { error, reload } }: ProblemProps) {
+  if (error === undefined) return null;
+  return (
+    <p class="note bad" role="alert">
+      <span>{error.message}</span>
+      {reload && (
+        <button type="button" onClick={reload}>
+          {words().again}
+        </button>
+      )}
+    </p>
+  );
+}
