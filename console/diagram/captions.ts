@@ -1,0 +1,52 @@
+/** The words in the diagram. Each takes the first free place near its subject, and a word without a place is left out. */
+
+import type { Arrow, Chart, Mark } from './chart.ts';
+import { type Box, between, overlaps, type Plane, type Point, textWidth } from './plane.ts';
+import { durationText, type Scale } from './scale.ts';
+
+interface Caption {
+  readonly text: string;
+  readonly kind: 'time' | 'event';
+  readonly places: readonly Point[];
+}
+
+export function placeCaptions(plane: Plane, captions: readonly Caption[]): (Caption & Box)[] {
+  const placed: (Caption & Box)[] = [];
+  for (const caption of captions) {
+    const width = textWidth(caption.text) + 6;
+    const free = caption.places
+      .map(({ x, y }) => {
+        const left = Math.max(0, Math.min(plane.width - width, x - width / 2));
+        return { x: left, y: y - 6, width, height: 12 };
+      })
+      .find((box) => !placed.some((other) => overlaps(box, other)));
+    if (free) placed.push({ ...caption, ...free });
+  }
+  return placed;
+}
+
+export function eventCaption(plane: Plane, event: Arrow | Mark): Caption {
+  const caption = { text: event.label, kind: 'event' } as const;
+  if ('lane' in event) {
+    const { x, y } = plane.point(event.lane, event.at);
+    return { ...caption, places: [-14, 14].map((shift) => ({ x, y: y + shift })) };
+  }
+  const [from, to] = [plane.point(event.from, event.at), plane.point(event.to, event.endsAt)];
+  return { ...caption, places: [0.5, 0.75, 0.25].map((part) => between(from, to, part)) };
+}
+
+/** The lengths of the folds, the longest first. An axis without folds shows times. */
+export function timeCaptions(plane: Plane, chart: Chart, scale: Scale): Caption[] {
+  const ticks = [0, 0.25, 0.5, 0.75, 1].map(scale.timeOf);
+  const stretches =
+    scale.folds.length > 0
+      ? scale.folds.map((fold) => ({ ...fold, length: fold.to - fold.from }))
+      : ticks.map((at) => ({ from: at, to: at, length: at - chart.from }));
+  return stretches
+    .sort((left, right) => right.length - left.length)
+    .map((stretch) => {
+      const { x, y, width, height } = plane.across(stretch);
+      const place = plane.isDown ? { x: x / 2, y: y + height / 2 } : { x: x + width / 2, y: y + height + 9 };
+      return { text: durationText(stretch.length), kind: 'time', places: [place] };
+    });
+}

@@ -1,0 +1,70 @@
+/** The geometry of the diagram. Time runs to the right, and down where the page is narrow. */
+
+import type { Chart } from './chart.ts';
+import type { Scale } from './scale.ts';
+
+export interface Point {
+  readonly x: number;
+  readonly y: number;
+}
+
+export interface Box extends Point {
+  readonly width: number;
+  readonly height: number;
+}
+
+export interface Plane {
+  readonly isDown: boolean;
+  readonly width: number;
+  readonly height: number;
+  point(lane: string, at: number): Point;
+  /** A stretch of time over all lanes. */
+  across(stretch: { readonly from: number; readonly to: number }): Box;
+}
+
+const narrowWidthMax = 560;
+
+export function planeOf(chart: Chart, scale: Scale, room: { width: number; laneGap: number }): Plane {
+  const { width } = room;
+  const isDown = width <= narrowWidthMax;
+  const count = chart.lanes.length;
+  const time = isDown
+    ? { start: 40, length: Math.min(2_400, Math.max(520, scale.units * 18)) }
+    : { start: 92, length: width - 112 };
+  const space = isDown ? { start: 52, length: width - 56 } : { start: 4, length: count * room.laneGap };
+  const lanes = new Map(chart.lanes.map(({ name }, index) => [name, ((index + 0.5) / count) * space.length]));
+  const along = (at: number) => time.start + scale.shareOf(at) * time.length;
+  return {
+    isDown,
+    width,
+    height: 18 + (isDown ? time.start + time.length : space.start + space.length),
+    point(lane, at) {
+      const side = space.start + (lanes.get(lane) ?? 0);
+      return isDown ? { x: side, y: along(at) } : { x: along(at), y: side };
+    },
+    across({ from, to }) {
+      const [start, length] = [along(from), along(to) - along(from)];
+      return isDown
+        ? { x: space.start, y: start, width: space.length, height: length }
+        : { x: start, y: space.start, width: length, height: space.length };
+    },
+  };
+}
+
+export function between(from: Point, to: Point, part: number): Point {
+  return { x: from.x + (to.x - from.x) * part, y: from.y + (to.y - from.y) * part };
+}
+
+export function overlaps(one: Box, other: Box): boolean {
+  return (
+    one.x < other.x + other.width &&
+    other.x < one.x + one.width &&
+    one.y < other.y + other.height &&
+    other.y < one.y + one.height
+  );
+}
+
+/** An estimate for letters of 11 pixels. Hangul is about twice as wide as Latin. */
+export function textWidth(text: string): number {
+  return [...text].reduce((sum, letter) => sum + (letter > '\u1100' ? 11 : 6.4), 0);
+}

@@ -1,0 +1,80 @@
+/** The lanes, bands, arrows and marks of the diagram. */
+
+import type { Arrow, Band, Chart, Lane, Mark } from './chart.ts';
+import { epochClass } from './epochs.ts';
+import { between, type Plane, type Point, textWidth } from './plane.ts';
+
+const line = (from: Point, to: Point) => `M${from.x} ${from.y}L${to.x} ${to.y}`;
+
+export function LaneShape({ plane, lane, chart }: { plane: Plane; lane: Lane; chart: Chart }) {
+  const start = plane.point(lane.name, chart.from);
+  const room = plane.isDown ? plane.across(chart).width / chart.lanes.length - 4 : start.x - 16;
+  const place = plane.isDown ? { x: start.x, y: start.y - 24 } : { x: start.x - 12, y: start.y };
+  const squeezed = textWidth(lane.label) * 1.1 > room && { textLength: room };
+  return (
+    <g class={`st-lane ${lane.isPerson ? 'st-person' : ''}`}>
+      <path d={line(start, plane.point(lane.name, chart.to))} />
+      <text {...place} {...squeezed} lengthAdjust="spacingAndGlyphs">
+        {lane.label}
+      </text>
+    </g>
+  );
+}
+
+const bandWidths = { leads: 14, follows: 4, waits: 6, off: 14, cut: 20 };
+
+export function BandShape({ plane, band }: { plane: Plane; band: Band }) {
+  const [from, to] = [plane.point(band.lane, band.from), plane.point(band.lane, band.to)];
+  const length = to.x - from.x + to.y - from.y;
+  const width = bandWidths[band.kind];
+  const label = band.label ?? '';
+  const hasRoom = (band.kind === 'leads' || band.kind === 'off') && textWidth(label) + 12 < length;
+  return (
+    <g
+      class={`st-band st-${band.kind} ${epochClass(band.epoch)}`}
+      transform={`translate(${from.x} ${from.y}) rotate(${plane.isDown ? 90 : 0})`}
+    >
+      <title>{label}</title>
+      <rect y={-width / 2} width={Math.max(0, length)} height={width} rx={3} />
+      {hasRoom && <text x={8}>{label}</text>}
+    </g>
+  );
+}
+
+export function EventShape({
+  plane,
+  event,
+  isCause,
+}: {
+  plane: Plane;
+  event: Arrow | Mark;
+  isCause: boolean;
+}) {
+  return (
+    <g class={`st-event st-${event.weight ?? 'plain'} ${isCause ? 'st-cause' : ''}`} data-event={event.id}>
+      <title>{event.label}</title>
+      {'lane' in event ? markShape(plane.point(event.lane, event.at)) : arrowShape(plane, event)}
+    </g>
+  );
+}
+
+function markShape({ x, y }: Point) {
+  return <path class="st-mark" d={`M${x} ${y - 6}l6 6l-6 6l-6 -6z`} />;
+}
+
+function arrowShape(plane: Plane, arrow: Arrow) {
+  const from = plane.point(arrow.from, arrow.at);
+  const to = between(from, plane.point(arrow.to, arrow.endsAt), arrow.isLost ? 0.6 : 1);
+  const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
+  return (
+    <>
+      <path class="st-reach" d={line(from, to)} />
+      <path d={line(from, to)} />
+      {arrow.isLost ? (
+        <path class="st-loss" d={`M${to.x - 3} ${to.y - 3}l6 6m0 -6l-6 6`} />
+      ) : (
+        <path d="M-1 0l-5 -2v4z" transform={`translate(${to.x} ${to.y}) rotate(${degrees})`} />
+      )}
+    </>
+  );
+}
