@@ -3,32 +3,43 @@
 const cacheName = `${app} ${version}`;
 
 self.addEventListener('install', (event) => {
-  event.waitUntil(
-    caches
-      .open(cacheName)
-      .then((cache) => cache.addAll(files))
-      .then(() => self.skipWaiting()),
-  );
+  event.waitUntil(keepFiles().then(() => self.skipWaiting()));
 });
+
+async function keepFiles() {
+  const cache = await caches.open(cacheName);
+  // The browser's own cache may still have the page of the last version.
+  await cache.addAll(files.map((file) => new Request(file, { cache: 'reload' })));
+}
 
 self.addEventListener('activate', (event) => {
   event.waitUntil(removeOldFiles().then(() => self.clients.claim()));
 });
 
+/** The last version stays, because a tab that still shows it may load more of its scripts. */
 async function removeOldFiles() {
   const names = await caches.keys();
   const old = names.filter((name) => name.startsWith(`${app} `) && name !== cacheName);
-  await Promise.all(old.map((name) => caches.delete(name)));
+  await Promise.all(old.slice(0, -1).map((name) => caches.delete(name)));
 }
 
+const folders = ['./', '../assets/'].map((folder) => new URL(folder, location.href).href);
+
 self.addEventListener('fetch', (event) => {
-  const { request } = event;
-  // Requests to the database go to the network: PouchDB keeps the data.
-  if (request.method !== 'GET' || new URL(request.url).origin !== location.origin) return;
-  event.respondWith(answer(request));
+  const { method, url } = event.request;
+  // Requests to the nodes go past this worker.
+  if (method === 'GET' && folders.some((folder) => url.startsWith(folder))) {
+    event.respondWith(answer(event.request));
+  }
 });
 
 async function answer(request) {
-  const cache = await caches.open(cacheName);
-  return (await cache.match(request, { ignoreSearch: true })) ?? fetch(request);
+  const loosely = { ignoreSearch: true, ignoreVary: true };
+  const current = await caches.match(request, { ...loosely, cacheName });
+  return current ?? (await caches.match(request, loosely)) ?? fetch(request);
 }
+
+self.addEventListener('notificationclick', (event) => {
+  event.notification.close();
+  event.waitUntil(self.clients.matchAll().then(([tab]) => tab?.focus() ?? self.clients.openWindow('./')));
+});
