@@ -12,6 +12,7 @@ export default defineConfig({
   root,
   // Relative addresses work at any place of any web server.
   base: './',
+  resolve: { tsconfigPaths: true },
   build: {
     target: 'es2022',
     // The wiki loads its editor, which is that large, after the page.
