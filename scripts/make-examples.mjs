@@ -1,4 +1,4 @@
 // Builds the example apps, which `npm start` serves.
 import { buildPages } from './pages.mjs';
 
-buildPages({ folder: 'examples', title: 'the example apps' });
+buildPages({ folder: 'examples', title: 'the example apps', imports: ['src'] });
