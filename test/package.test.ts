@@ -33,7 +33,14 @@ interface PackageManifest {
 /** What a build needs. The sample and the sort order are brought along, because making them takes many seconds or large packages. */
 const sources = [
   ...['src', 'scripts', 'dist/sample', 'dist/collation', 'tsconfig.json', 'tsconfig.build.json'],
-  ...['package.json', 'package-lock.json'],
+  ...[
+    'console',
+    'examples/shared',
+    'examples/tsconfig.json',
+    'simulation',
+    'package.json',
+    'package-lock.json',
+  ],
 ];
 /** The others are for tests: npm installs them too for whoever installs from git, which takes a minute and shows nothing. */
 const buildPackages = ['@types/node', '@types/ws', 'date-holidays', 'typescript'];
@@ -113,7 +120,7 @@ describe('the published package', () => {
     expect(named.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
-  it('holds its licence, notice and readmes', () => {
+  it('holds its licences, notice, readmes and console', () => {
     expect(paths).toEqual(
       expect.arrayContaining([
         'LICENSE',
@@ -121,6 +128,8 @@ describe('the published package', () => {
         'README.md',
         'README.ko.md',
         'CHANGELOG.md',
+        'dist/console/index.html.gz',
+        'dist/console/licenses.txt',
         'package.json',
       ]),
     );
