@@ -11,10 +11,8 @@ interface ErrorShape {
   readonly reason: string;
 }
 
-const badRequestRow = { status: 400, error: 'bad_request', reason: 'The request could not be understood.' };
-
 const table = {
-  bad_request: badRequestRow,
+  bad_request: { status: 400, error: 'bad_request', reason: 'The request could not be understood.' },
   illegal_docid: { status: 400, error: 'illegal_docid', reason: 'Illegal document id.' },
   illegal_database_name: { status: 400, error: 'illegal_database_name', reason: 'Illegal database name.' },
   invalid_design_doc: {
@@ -231,9 +229,12 @@ export function failure(code: ErrorCode, reason?: string, details?: FailureDetai
   return new TercetError(code, table[code], reason, details);
 }
 
-/** The same as `failure('bad_request', …)`, for code that pages load: their bundles then do without the table. */
-export function badRequest(reason: string): TercetError {
-  return new TercetError('bad_request', badRequestRow, reason);
+/** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */
+export function badRequest(
+  reason: string,
+  code: 'bad_request' | 'bad_arg' | 'invalid_operator' = 'bad_request',
+): TercetError {
+  return new TercetError(code, { status: 400, error: code, reason });
 }
 
 /**

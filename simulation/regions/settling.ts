@@ -9,6 +9,7 @@ import {
 } from '../../src/document/resolve.ts';
 import type { Revision } from '../../src/document/revision.ts';
 import { isInConflict, nodeOf } from '../../src/document/revision-graph.ts';
+import { ruleNamed } from '../../src/document/text-rule.ts';
 import { derivedTombstone } from '../../src/document/tree-projection.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import type { RegionsCanary } from './canaries.ts';
@@ -52,7 +53,7 @@ export function settled(
   const leaves = live.map((revision) => leafOf(document, revision));
   const base = rule === 'last-write-wins' ? ({ kind: 'none' } as const) : baseOf(document, live);
   const told = canary.settlesByArrival === true ? inOrderOfArrival(document, leaves) : leaves;
-  const settlement = settleLeaves(rule, { leaves: told, base }, digest128);
+  const settlement = settleLeaves(ruleNamed(rule), { leaves: told, base }, digest128);
   const { graph } = document;
   if (settlement.kind === 'ended')
     return settlement.revisions.map((parent) => {

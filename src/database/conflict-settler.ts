@@ -11,6 +11,7 @@ import type { ResolverRule } from '../document/resolve.ts';
 import { settleLeaves } from '../document/resolve.ts';
 import { generationMax, generationOf, type Revision } from '../document/revision.ts';
 import { addRevision, type RevisionNode } from '../document/revision-graph.ts';
+import { ruleNamed } from '../document/text-rule.ts';
 import { derivedTombstone } from '../document/tree-projection.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';
@@ -121,7 +122,7 @@ function settleInTurn(turn: Turn, id: string, rule: ResolverRule, settings: Appl
   if (leaves.length < 2 || leaves.some(({ revision }) => generationOf(revision) >= generationMax)) return;
   const live = leaves.map(({ revision }) => revision);
   const base = rule === 'last-write-wins' ? ({ kind: 'none' } as const) : baseOf(turn, head, live);
-  const settlement = settleLeaves(rule, { leaves, base }, settings.digest);
+  const settlement = settleLeaves(ruleNamed(rule), { leaves, base }, settings.digest);
   if (settlement.kind === 'ended') end(turn, head, settlement.revisions, settings);
   if (settlement.kind !== 'merged') return;
   const { deleted, parents, revision, stamp } = settlement.revision;

@@ -8,7 +8,7 @@
  * names such as `10`, which JavaScript objects list before all others, sorted as numbers.
  */
 
-import { failure } from '../errors.ts';
+import { badRequest } from '../errors.ts';
 import { ExactNumber } from './exact-number.ts';
 
 /**
@@ -159,7 +159,7 @@ function written(value: unknown): string {
 }
 
 function nestedTooDeeply(): Error {
-  return failure('bad_request', 'The JSON is nested too deeply.');
+  return badRequest('The JSON is nested too deeply.');
 }
 
 function sorted(names: readonly string[]): readonly string[] {

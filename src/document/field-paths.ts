@@ -1,6 +1,6 @@
 /** Paths to members of a document, as Mango writes them: `a.b` is member b of member a. */
 
-import { failure } from '../errors.ts';
+import { badRequest } from '../errors.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
 
 const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
@@ -11,7 +11,7 @@ const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
  */
 export function parseFieldPath(field: string): readonly string[] {
   const parts = field.split(/(?<!\\)\./).map((part) => part.replace(/^\\\$/, '$').replaceAll('\\.', '.'));
-  if (parts.includes('')) throw failure('bad_request', `Invalid field name: ${field}`);
+  if (parts.includes('')) throw badRequest(`Invalid field name: ${field}`);
   return parts;
 }
 

@@ -11,6 +11,7 @@ import {
 import { deriveRevision, type Revision } from './revision.ts';
 import { addRevision, emptyGraph, liveConflicts, type RevisionGraph, union } from './revision-graph.ts';
 import type { Stamp } from './stamp.ts';
+import { ruleNamed } from './text-rule.ts';
 
 const bytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const text = (body: Uint8Array) => new TextDecoder().decode(body);
@@ -33,7 +34,7 @@ function attachment(name: string, blob: string) {
 }
 
 function settle(rule: ResolverRule, leaves: readonly ResolvableLeaf[], base: MergeBase = { kind: 'none' }) {
-  return resolve(rule, { leaves, base }, digest128);
+  return resolve(ruleNamed(rule), { leaves, base }, digest128);
 }
 
 const known = (value: unknown, attachments: readonly ReturnType<typeof attachment>[] = []): MergeBase => ({
@@ -200,7 +201,7 @@ class Replica {
     const before = this.revisions.get(ancestor as Revision);
     const base: MergeBase =
       before === undefined ? { kind: ancestor === 'none' ? 'none' : 'lost' } : { kind: 'known', ...before };
-    const resolution = resolve(this.rule, { leaves, base }, digest128);
+    const resolution = resolve(ruleNamed(this.rule), { leaves, base }, digest128);
     if (resolution.kind === 'merged') this.add(resolution.revision, resolution.revision.parents);
   }
 

@@ -23,7 +23,7 @@ import { canonicalJson } from './canonical-json.ts';
 import type { AttachmentStub } from './document.ts';
 import { readJsonText } from './json-text.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
-import { type Ancestry, areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
+import type { Ancestry } from './merged-text.ts';
 import {
   compareRevisions,
   type Digest,
@@ -34,9 +34,11 @@ import {
 } from './revision.ts';
 import { indexOfRevision, type RevisionGraph } from './revision-graph.ts';
 import { authorOf, compareStamps, type Stamp } from './stamp.ts';
+import type { TextRule } from './text-rule.ts';
 import { compareLeaves } from './winner.ts';
 
 export type ResolverRule = 'last-write-wins' | 'merge' | 'text';
+export type Rule = Exclude<ResolverRule, 'text'> | TextRule;
 
 export interface ResolvableLeaf {
   readonly revision: Revision;
@@ -81,7 +83,7 @@ const encoder = new TextEncoder();
 
 /** @param leaves all leaves of the graph, including tombstones, in any order */
 export function resolve(
-  rule: ResolverRule,
+  rule: Rule,
   { leaves, base }: { readonly leaves: readonly ResolvableLeaf[]; readonly base: MergeBase },
   digest: Digest,
 ): Resolution {
@@ -89,7 +91,7 @@ export function resolve(
   const live = ordered.filter((leaf) => !leaf.deleted);
   return rule === 'last-write-wins'
     ? resolveByTime(ordered, live, digest)
-    : resolveByMerge(live, { base, digest, mergesText: rule === 'text' });
+    : resolveByMerge(live, { base, digest, text: rule === 'merge' ? undefined : rule });
 }
 
 export type Settlement =
@@ -109,15 +111,15 @@ export type Settlement =
  * Times count only when every leaf has one that is the same on all nodes. Otherwise the best leaf wins, as without any rule.
  */
 export function settleLeaves(
-  rule: ResolverRule,
+  rule: Rule,
   { base, leaves }: { readonly leaves: readonly ResolvableLeaf[]; readonly base: MergeBase },
   digest: Digest,
 ): Settlement {
   const [best, ...others] = leaves.toSorted(compareLeaves);
   if (best === undefined || others.length === 0) return { kind: 'settled' };
-  const isSame = rule === 'text' ? saysTheSameText : saysTheSame;
-  if (others.every((leaf) => isSame(leaf, best)))
-    return { kind: 'ended', revisions: others.map(({ revision }) => revision) };
+  const isSame = (leaf: ResolvableLeaf) =>
+    typeof rule === 'string' ? saysTheSame(leaf, best) : saysTheSameText(leaf, best, rule);
+  if (others.every(isSame)) return { kind: 'ended', revisions: others.map(({ revision }) => revision) };
   const isTimed = leaves.every(({ stamp }) => stamp !== undefined && !authorOf(stamp).isBringer);
   const timed = isTimed ? leaves : leaves.map((leaf) => ({ ...leaf, stamp: undefined }));
   return resolve(rule, { leaves: timed, base }, digest);
@@ -128,7 +130,7 @@ function saysTheSame(a: ResolvableLeaf, b: ResolvableLeaf): boolean {
 }
 
 /** Nodes may write the same text with its edits in other bytes, when their releases of Yjs differ. */
-function saysTheSameText(a: ResolvableLeaf, b: ResolvableLeaf): boolean {
+function saysTheSameText(a: ResolvableLeaf, b: ResolvableLeaf, { areEqualTexts }: TextRule): boolean {
   if (namedBlobs(a) !== namedBlobs(b)) return false;
   return isEqual(a.body, b.body) || areEqualTexts(parsed(a.body), parsed(b.body));
 }
@@ -173,7 +175,7 @@ function resolveByTime(
 interface MergeSources {
   readonly base: MergeBase;
   readonly digest: Digest;
-  readonly mergesText: boolean;
+  readonly text: TextRule | undefined;
 }
 
 function resolveByMerge(live: readonly ResolvableLeaf[], sources: MergeSources): Resolution {
@@ -204,16 +206,18 @@ function merged(
 
 function mergedBody(
   live: readonly ResolvableLeaf[],
-  { base, digest, mergesText }: MergeSources,
+  { base, digest, text }: MergeSources,
 ): Uint8Array | 'conflict' {
   const first = live[0]!.body;
   if (live.every(({ body }) => isEqual(body, first))) return first;
   const bodies = live.map(({ body }) => parsed(body));
   const before = base.kind === 'known' ? parsed(base.body) : {};
-  const isText = mergesText && bodies.every(hasTextOrNone);
-  const texts = isText ? mergedText(bodies, before, digest, ancestryIn(base)) : {};
+  const isText = text !== undefined && bodies.every(text.hasTextOrNone);
+  const texts = isText ? text.mergedText(bodies, before, digest, ancestryIn(base)) : {};
   if (texts === 'conflict') return 'conflict';
-  const [others, ancestor] = isText ? [bodies.map(withoutText), withoutText(before)] : [bodies, before];
+  const [others, ancestor] = isText
+    ? [bodies.map(text.withoutText), text.withoutText(before)]
+    : [bodies, before];
   // Sides that differ in their texts only need no ancestor.
   const isSame = new Set(others.map((members) => canonicalJson(members, depthMax))).size === 1;
   if (base.kind === 'lost' && !isSame) return 'conflict';

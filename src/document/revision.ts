@@ -6,7 +6,7 @@
  * out the author and the time, because otherwise two leaders would make two revisions of one edit.
  */
 
-import { assert, failure } from '../errors.ts';
+import { assert, badRequest } from '../errors.ts';
 
 declare const revisionBrand: unique symbol;
 
@@ -89,8 +89,7 @@ export function deriveRevision(content: RevisionContent, digest: Digest): Revisi
   const parents = normalizedParents(content.parents);
   let generation = 0;
   for (const parent of parents) generation = Math.max(generation, generationOf(parent));
-  if (generation >= generationMax)
-    throw failure('bad_request', 'The revision has the highest generation there is.');
+  if (generation >= generationMax) throw badRequest('The revision has the highest generation there is.');
   return revisionOf(generation + 1, digest(...contentBytes(content, parents)));
 }
 

@@ -6,7 +6,7 @@
  * references, possessive repetition, atomic groups, conditions, recursion.
  */
 
-import { failure, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors.ts';
 
 export interface CharacterSet {
   readonly negated: boolean;
@@ -128,9 +128,9 @@ interface PatternReader {
 }
 
 function refused(pattern: string, why: string): TercetError {
-  return failure(
-    'bad_arg',
+  return badRequest(
     `Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`,
+    'bad_arg',
   );
 }
 

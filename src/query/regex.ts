@@ -10,7 +10,7 @@
  * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
-import { failure } from '../errors.ts';
+import { badRequest } from '../errors.ts';
 import {
   type Assertion,
   type CharacterSet,
@@ -62,7 +62,7 @@ function programOf(root: RegexNode, settings: Omit<Program, 'instructions'>): Pr
 function push(program: Program, instruction: Instruction): number {
   program.total.weight += 1 + (instruction.kind === 'set' ? instruction.sets.length : 0);
   if (program.total.weight > programWeightMax) {
-    throw failure('bad_arg', 'Bad argument for operator $regex: the pattern is too complex');
+    throw badRequest('Bad argument for operator $regex: the pattern is too complex', 'bad_arg');
   }
   return program.instructions.push(instruction) - 1;
 }

@@ -1,7 +1,7 @@
 /** The operators of Mango selectors that test a single value. */
 
 import { isJsonObject } from '../document/json-values.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors.ts';
 import { collatedSet } from './collated-set.ts';
 import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from './collation.ts';
 import { compileRegex } from './regex.ts';
@@ -63,7 +63,7 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
     }
     case '$beginsWith': {
       if (typeof argument !== 'string')
-        throw failure('invalid_operator', `Invalid operator: ${name} needs a text`);
+        throw badRequest(`Invalid operator: ${name} needs a text`, 'invalid_operator');
       return (value) => typeof value === 'string' && value.startsWith(argument);
     }
     default:
@@ -72,7 +72,10 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
 }
 
 export function badArgument(name: string, argument: unknown): TercetError {
-  return failure('bad_arg', `Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`);
+  return badRequest(
+    `Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`,
+    'bad_arg',
+  );
 }
 
 /** In this comparison any other type comes before all ids. */

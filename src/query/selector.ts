@@ -14,7 +14,7 @@ import { limits } from '../config.ts';
 import { withPlainNumbers } from '../document/exact-number.ts';
 import { parseFieldPath, valueAt } from '../document/field-paths.ts';
 import { isJsonObject, isPlainValue, isWithinDepth } from '../document/json-values.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors.ts';
 import { badArgument, type ValueMatcher, valueOperator } from './selector-operators.ts';
 
 type Matcher = (document: unknown) => boolean;
@@ -31,12 +31,12 @@ const selectorDepthMax = 64;
  * @throws TercetError `bad_request` when the selector is not an object, `invalid_operator`, `bad_arg`
  */
 export function compileSelector(selector: unknown): Matcher {
-  if (!isJsonObject(selector)) throw failure('bad_request', 'Selector error: expected a JSON object');
+  if (!isJsonObject(selector)) throw badRequest('Selector error: expected a JSON object');
   if (!isWithinDepth(selector, selectorDepthMax)) {
-    throw failure('bad_request', `Selector error: nested deeper than ${selectorDepthMax}`);
+    throw badRequest(`Selector error: nested deeper than ${selectorDepthMax}`);
   }
   if (countConditions(selector) > limits.selectorConditionsMax) {
-    throw failure('bad_request', `Selector error: more than ${limits.selectorConditionsMax} conditions`);
+    throw badRequest(`Selector error: more than ${limits.selectorConditionsMax} conditions`);
   }
   // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
   return compileCondition(withPlainNumbers(selector), { path: [], negated: false });
@@ -147,5 +147,5 @@ function quantifier(name: string, argument: unknown): ValueMatcher | undefined {
 }
 
 function unknownOperator(name: string): TercetError {
-  return failure('invalid_operator', `Invalid operator: ${name}`);
+  return badRequest(`Invalid operator: ${name}`, 'invalid_operator');
 }

@@ -1,0 +1,14 @@
+/** The parts of the rule `text` that need Yjs. They stand apart, so that a page loads them only for a database with texts. */
+
+import { withState } from './live-text.ts';
+import { areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
+import type { ResolverRule, Rule } from './resolve.ts';
+import { ancestryOf } from './text-ancestry.ts';
+
+export const textRule = { ancestryOf, areEqualTexts, hasTextOrNone, mergedText, withoutText, withState };
+
+export type TextRule = typeof textRule;
+
+export function ruleNamed(name: ResolverRule): Rule {
+  return name === 'text' ? textRule : name;
+}
