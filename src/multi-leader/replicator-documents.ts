@@ -7,6 +7,8 @@
  * an underscore but belong to the body, so they are replicated, and clients may send them back. A document that says
  * `completed` or `failed` is not run again, even after a restart, until somebody removes that member. While the disk
  * fails, reading the documents and writing the state are repeated every few seconds.
+ *
+ * A user who writes `paused` into that member stops the replication in the same way, and keeps its checkpoints.
  */
 
 import { limits } from '../config.ts';
@@ -33,6 +35,7 @@ const stateMembers = [
 
 const retryMs = 5_000;
 
+type EndedState = 'completed' | 'failed' | 'paused';
 type Body = Readonly<Record<string, unknown>>;
 
 /** The state of one document. */
@@ -41,7 +44,7 @@ interface Followed {
   readonly asked: string;
   readonly jobId: string | undefined;
   readonly request: ReplicationRequest | undefined;
-  readonly ended: { readonly state: 'completed' | 'failed'; readonly info: unknown } | undefined;
+  readonly ended: { readonly state: EndedState; readonly info: unknown } | undefined;
   readonly changedAt: number;
 }
 
@@ -324,9 +327,9 @@ function askedFor(body: Body): string {
   return canonicalJson(withoutState(body), limits.jsonDepthMax);
 }
 
-function endedState(body: Body): 'completed' | 'failed' | undefined {
+function endedState(body: Body): EndedState | undefined {
   const state = body._replication_state;
-  return state === 'completed' || state === 'failed' ? state : undefined;
+  return state === 'completed' || state === 'failed' || state === 'paused' ? state : undefined;
 }
 
 function errorInfo(reason: unknown): object | null {

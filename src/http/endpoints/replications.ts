@@ -5,7 +5,7 @@ import type { IndexerTask } from '../../services/indexes.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
-import { count } from '../input/query.ts';
+import { count, flag } from '../input/query.ts';
 
 const listLengthDefault = 25;
 
@@ -42,7 +42,7 @@ export function scheduler(exchange: Exchange): void {
   const { replications } = exchange.services;
   const [, list, first, ...rest] = segments;
   if (list === 'jobs') {
-    if (first === undefined) sendPage(exchange, 'jobs', replications.jobs());
+    if (first === undefined) sendPage(exchange, 'jobs', listedJobs(exchange));
     else sendOne(exchange, replications.jobs(), 'id', first);
   } else if (list === 'docs') {
     // The database's name may have been written with its slash as it is: `/_scheduler/docs/a/_replicator/id`.
@@ -57,6 +57,13 @@ export function scheduler(exchange: Exchange): void {
   } else {
     throw failure('not_found', 'missing');
   }
+}
+
+/** Each multi-leader database has a job for each peer, so a few jobs that wait may stand among thousands. */
+function listedJobs({ query, services }: Exchange): readonly object[] {
+  const jobs = services.replications.jobs();
+  if (!flag(query, 'waiting')) return jobs;
+  return jobs.filter((job) => memberOf(memberOf(job, 'info') as object, 'changes_pending') !== 0);
 }
 
 function sendPage(exchange: Exchange, name: 'jobs' | 'docs', all: readonly object[]): void {
