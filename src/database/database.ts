@@ -21,6 +21,7 @@ import type { DatabaseContext } from './context.ts';
 import { type ExplainedConflict, explainConflict } from './explained-conflict.ts';
 import { FeedChapters } from './feed-chapters.ts';
 import { type HashTree, openHashTree } from './hash-tree.ts';
+import { type History, readHistory } from './history.ts';
 import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './index-feed.ts';
 import { LeaderlessPart } from './leaderless.ts';
 import type { LocalDocument, LocalDocumentsQuery } from './local-documents.ts';
@@ -528,6 +529,11 @@ export class Database {
   explainConflict(id: string): ExplainedConflict | undefined {
     this.#mustExist();
     return explainConflict(this.#context, id);
+  }
+
+  history(id: string, limit: number): History | undefined {
+    this.#mustExist();
+    return readHistory(this.#context, id, limit);
   }
 
   security(): SecurityObject {

@@ -100,7 +100,11 @@ export function explainConflict(context: DocumentContext, id: string): Explained
   };
 }
 
-function recordIn({ keys, store }: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
+export function recordIn(
+  { keys, store }: DocumentContext,
+  head: Head,
+  revision: Revision,
+): BodyRecord | undefined {
   if (revision === head.winner) return head;
   if (nodeOf(head.graph, revision)?.stored !== true) return undefined;
   const record = store.get(keys.body(head.id, revision));

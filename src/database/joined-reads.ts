@@ -10,6 +10,7 @@ import { wholeValue } from '../store/long-values.ts';
 import { applyTogether } from './apply.ts';
 import type { Database } from './database.ts';
 import { applyBurial } from './forgetting.ts';
+import { type History, readHistory } from './history.ts';
 import { committedOf } from './leaderless.ts';
 import type { OpenRevision, ReadOptions, ReadOutcome, ReplicatedRevision } from './model.ts';
 import { type DocumentContext, openRevisions, readDocument } from './reads.ts';
@@ -18,6 +19,7 @@ import type { Turn } from './turn.ts';
 /** Reads documents: a database, or a reader of this file. */
 export interface DocumentReader {
   read(id: string, options?: ReadOptions): ReadOutcome;
+  history(id: string, limit: number): History | undefined;
   openRevisions(
     id: string,
     wanted: 'all' | readonly string[],
@@ -75,6 +77,7 @@ function readerAfter(database: Database, change: (turn: Turn) => void): Document
   const context: DocumentContext = { ...committed, store: { get } };
   return {
     read: (id, options = {}) => readDocument(context, id, options),
+    history: (id, limit) => readHistory(context, id, limit),
     openRevisions: (id, wanted, options = {}) => openRevisions(context, id, wanted, options),
   };
 }

@@ -55,6 +55,33 @@ describe.each(strategyNames)('a %s database of three nodes', (strategy) => {
   const name = `of-three-${strategy}`;
   beforeAll(() => create(name, strategy, urls));
 
+  test('shows the revisions of a document as a graph, also after its deletion', async () => {
+    const [root, a, b] = ['0', 'a', 'b'].map((letter) => letter.repeat(32));
+    const docs = [a, b].map((digest) => ({ _id: 'grown', _revisions: { start: 2, ids: [digest, root] } }));
+    await ok(second, 'POST', `/${name}/_bulk_docs`, { docs, new_edits: false });
+    const sides = [`2-${b}`, `2-${a}`];
+    const merge = await ok(second, 'POST', `/${name}/_conflicts/grown`, { merged: {}, sides });
+    const { rev } = await ok(second, 'DELETE', `/${name}/grown?rev=${merge.rev}`);
+    // A log has no authors, and ends the other side with a tombstone.
+    const isLogged = strategy === 'single-leader';
+    const author = isLogged ? {} : { node: 'n2', time: expect.any(String) };
+    const latest = { rev, parents: [merge.rev], available: true, leaf: true, deleted: true, ...author };
+    const path = `/${name}/grown?revisions=graph`;
+    expect((await ok(second, 'GET', path)).revisions).toMatchObject([
+      latest,
+      { rev: merge.rev, parents: isLogged ? [sides[0]] : sides },
+      ...(isLogged ? [{ parents: [sides[1]], deleted: true }] : []),
+      ...sides.map((side) => ({ rev: side, parents: [`1-${root}`], available: true })),
+      { rev: `1-${root}`, parents: [], available: false },
+    ]);
+    expect(await ok(second, 'GET', `${path}&limit=1`)).toMatchObject({
+      rev,
+      total: isLogged ? 6 : 5,
+      revisions: [latest],
+    });
+    expect((await call(second, 'GET', `/${name}/unknown?revisions=graph`)).status).toBe(404);
+  });
+
   test('settles a conflict everywhere by one of its sides', async () => {
     const revisions = ['a', 'b', 'c'].map((letter) => letter.repeat(32));
     const docs = revisions.map((digest) => ({

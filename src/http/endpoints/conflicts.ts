@@ -104,7 +104,7 @@ export function explainConflict(exchange: Exchange, database: Database, id: stri
   sendBytes(exchange, 200, 'application/json', Buffer.from(`${writeJsonText(shown)}\n`));
 }
 
-function shownOrigin({ services }: Exchange, stamp: Stamp) {
+export function shownOrigin({ services }: Exchange, stamp: Stamp) {
   const { isBringer, node, user } = authorOf(stamp);
   const region = services.region?.regionOf(node);
   const time = new Date(stamp.ms).toISOString();

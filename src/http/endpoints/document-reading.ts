@@ -28,6 +28,7 @@ import { flag, json, type Query } from '../input/query.ts';
 import { fetchMissing } from '../request/roaming.ts';
 import type { DocumentTarget } from '../request/router.ts';
 import { explainConflict } from './conflicts.ts';
+import { showHistory } from './history.ts';
 import { readLocalDocument } from './local-documents.ts';
 
 const noOptions: ReadOptions = {};
@@ -49,6 +50,7 @@ export function readDocument(
   if (query.size === 0) return sendDocument(exchange, database, found(reader, target.id, noOptions), true);
   if (query.has('open_revs')) return readOpenRevisions(exchange, database, target.id);
   if (flag(query, 'explain_conflicts')) return explainConflict(exchange, database, target.id);
+  if (query.get('revisions') === 'graph') return showHistory(exchange, database, target.id);
   const revision = query.get('rev');
   const named = revision === undefined ? [] : [revisionParameter(revision)];
   const fetching = named.length > 0 && fetchMissing(exchange, database, new Map([[target.id, named]]));
