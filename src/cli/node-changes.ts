@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import type { ShownRemoval } from '../overview/core/status-answers.ts';
 import { type Progress, progressOn } from './progress.ts';
 import { type RunningNode, RunningNodeError } from './running-node.ts';
 
@@ -130,4 +131,29 @@ async function patiently<Result>(
     }
     await pause(retryMs);
   }
+}
+
+/** Says what a removal would do. @throws RunningNodeError with the reason why it would be refused */
+export async function plannedRemoval(
+  node: RunningNode,
+  { isForced, name }: { readonly name: string; readonly isForced: boolean },
+): Promise<string> {
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}/removal?force=${isForced}`;
+  const plan = await node
+    .json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax })
+    .catch((error: unknown) => {
+      if (!(error instanceof RunningNodeError) || error.answer?.reason !== 'missing') throw error;
+      throw new RunningNodeError(
+        `${node.url} runs a release without this dry run: name another node with --url.`,
+      );
+    });
+  if (plan.refused !== undefined)
+    throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
+  const { in_touch: inTouch, needed, voters } = plan.quorum_after;
+  const lines = [
+    `${name} can be removed${plan.hands_over ? ', and would hand over first' : ''}. Nothing was changed.`,
+    `Voters afterwards: ${voters}, needed: ${needed}, answering: ${inTouch}.`,
+    plan.warning,
+  ];
+  return `${lines.filter(Boolean).join('\n')}\n`;
 }

@@ -2,7 +2,14 @@
 
 import { OptionsError } from '../config.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
-import { addNode, promoteNode, type Removal, removeNode, replaceNode } from './node-changes.ts';
+import {
+  addNode,
+  plannedRemoval,
+  promoteNode,
+  type Removal,
+  removeNode,
+  replaceNode,
+} from './node-changes.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
 
 const story = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes
@@ -37,13 +44,14 @@ const removeFlags = {
   'no-wait': {
     help: 'With remove: fail instead of waiting until other nodes have all data of this one.',
   },
+  'dry-run': { help: 'With remove: only say what would happen.' },
   force: { help: 'With remove: do not check that. Data that only this node has is lost.' },
   ...nodeFlags,
 } as const satisfies FlagTable;
 const allFlags = { ...addFlags, ...removeFlags, ...listFlags } as const satisfies FlagTable;
 
 const usage =
-  'tercet node list | add NAME=URL [--learner|--witness] | promote NAME | remove NAME [--no-wait|--force] | replace OLD NEW=URL [flags]';
+  'tercet node list | add NAME=URL [--learner|--witness] | promote NAME | remove NAME [--dry-run] [--no-wait|--force] | replace OLD NEW=URL [flags]';
 const listMsMax = 5_000;
 
 type Values = ReadonlyMap<string, readonly string[]>;
@@ -141,6 +149,7 @@ async function promote(argv: readonly string[]): Promise<string> {
 async function remove(argv: readonly string[]): Promise<string> {
   const { name, values } = readName(removeFlags, argv);
   const wish = { name, waits: !values.has('no-wait'), isForced: values.has('force') };
+  if (values.has('dry-run')) return plannedRemoval(asked(values), wish);
   return removedText(name, await removeNode(asked(values), wish));
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isWell, type SeenNode, type ShownCluster } from './status-answers.ts';
+import { isWell, type SeenNode, type ShownCluster } from '../overview/core/status-answers.ts';
 import { statusText } from './status-text.ts';
 
 const nodes = [

@@ -1,12 +1,13 @@
 /** The text of `tercet status`. Pure: the nodes' answers in, text out. */
 
 import {
+  leaderOf,
   regionsIn,
   type SeenNode,
   type ShownCluster,
   type ShownLink,
   type ShownSilence,
-} from './status-answers.ts';
+} from '../overview/core/status-answers.ts';
 
 interface TextOptions {
   /** Whether the text has escape sequences for a terminal. */
@@ -149,13 +150,6 @@ function linkText(name: string, { changes_pending: changes, error = null, from, 
   const since = lag === undefined ? '' : ` (${(lag / 1_000).toFixed(1)} s)`;
   if (error !== null) return [`${name} gets no changes of ${from}${since}: ${error}\n`];
   return changes ? [`${name} lacks ${changes} changes of ${from}${since}\n`] : [];
-}
-
-/** Two nodes may both say that they lead, until the old leader hears of the new one. The higher term is right. */
-function leaderOf(seen: readonly SeenNode[]): ShownCluster | undefined {
-  return seen
-    .flatMap(({ cluster, isStranger }) => (cluster?.role === 'leader' && !isStranger ? [cluster] : []))
-    .toSorted((left, right) => right.term - left.term)[0];
 }
 
 function summary(leader: ShownCluster | undefined, seen: readonly SeenNode[]): string {

@@ -1,8 +1,12 @@
 /** `tercet status`: shows the leader and how far the other nodes are, from the nodes' own answers. */
 
+import type { Overview, OverviewNode } from '../overview/core/overview.ts';
+import { english } from '../overview/core/sentences.ts';
+import { isWell, type SeenNode, type ShownCluster } from '../overview/core/status-answers.ts';
+import { verdictOf } from '../overview/core/verdict.ts';
+import { shortMoment } from '../overview/short-moment.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
-import { isWell, type SeenNode, type ShownCluster } from './status-answers.ts';
 import { databasesShownMax, statusText } from './status-text.ts';
 
 const statusFlags = {
@@ -30,8 +34,11 @@ export async function status(argv: readonly string[]): Promise<number> {
   const node = runningNode(read.values, process.env);
   try {
     const isJson = read.values.has('json');
-    const seen = await seenFrom(node, isJson ? '/_cluster' : `/_cluster?limit=${databasesShownMax}`);
-    const text = isJson ? `${JSON.stringify(seen, null, 2)}\n` : statusText(seen, { isStyled: isStyled() });
+    const overview = await overviewFrom(node, isJson ? '' : `?limit=${databasesShownMax}`);
+    const seen = seenIn(overview);
+    const text = isJson
+      ? `${JSON.stringify(seen, null, 2)}\n`
+      : `${verdictText(overview)}\n\n${statusText(seen, { isStyled: isStyled() })}`;
     process.stdout.write(text);
     return isWell(seen) ? 0 : 1;
   } catch (error) {
@@ -45,23 +52,54 @@ function isStyled(): boolean {
   return process.stdout.isTTY === true && (process.env.NO_COLOR ?? '') === '';
 }
 
-/** The answers of all nodes that the first one knows. */
-async function seenFrom(node: RunningNode, path: string): Promise<readonly SeenNode[]> {
-  const first = await ask(node, path, answerMsMax);
+function verdictText(overview: Overview): string {
+  const timeBefore = (milliseconds: number) => shortMoment(Date.now() - milliseconds, 'en-GB');
+  const { action, effect, others, what } = verdictOf(overview, english, timeBefore);
+  const lines = [
+    `${what} ${effect}`,
+    action,
+    ...others.map((other) => `Also: ${other.what} ${other.action}`),
+  ];
+  return lines.filter(Boolean).join('\n').replaceAll('`', '"');
+}
+
+function seenIn({ node, nodes }: Overview): readonly SeenNode[] {
+  const strangers = nodes.find(({ name }) => name === node)?.cluster?.split?.nodes ?? [];
+  return nodes.map(({ cluster, health, name, url }) => {
+    const isStranger = strangers.some((stranger) => stranger.name === name);
+    return { name, url, cluster, health, ...(isStranger && { isStranger }) };
+  });
+}
+
+/** This command may reach nodes that the asked one does not reach, so it asks those itself. */
+async function overviewFrom(node: RunningNode, query: string): Promise<Overview> {
+  const path = `/_cluster${query}`;
+  const overview = await node
+    .json<Overview>('GET', `/_cluster/overview${query}`, { timeoutMs: answerMsMax })
+    .catch(async (error: unknown) => {
+      if (!(error instanceof RunningNodeError) || error.answer?.status !== 404) throw error;
+      return overviewOfEarlier(await ask(node, path, answerMsMax));
+    });
+  const nodes = overview.nodes.map(async (each): Promise<OverviewNode> => {
+    if (each.name === overview.node) return { ...each, url: node.url };
+    if (each.answers || each.url === null) return each;
+    const cluster = await askOther(node.at(each.url), path);
+    if (cluster === undefined) return { ...each, late: false };
+    return { ...each, answers: true, region: cluster.region_name ?? each.region, cluster };
+  });
+  return { ...overview, nodes: await Promise.all(nodes) };
+}
+
+/** A node of an earlier release has no overview, and only names the others. */
+function overviewOfEarlier(cluster: ShownCluster): Overview {
+  const { node, nodes: members, region_name: region = null, split } = cluster;
   // A node that lost its disk is two members for a while.
-  const urls = new Map(first.nodes.map(({ name, url }) => [name, url]));
-  urls.delete(first.node);
-  const members = [...urls].map(([name, url]) => ({ name, url }));
-  // Nodes of earlier versions do not report a split.
-  const strangers = (first.split?.nodes ?? []).map((stranger) => ({ ...stranger, isStranger: true }));
-  const rest = await Promise.all(
-    [...members, ...strangers].map(async (each): Promise<SeenNode> => {
-      return { ...each, cluster: each.url === null ? undefined : await askOther(node.at(each.url), path) };
-    }),
-  );
-  return [{ name: first.node, url: node.url, cluster: first }, ...rest].toSorted((left, right) =>
-    left.name < right.name ? -1 : 1,
-  );
+  const nodes = new Map<string, OverviewNode>();
+  for (const { name, url } of [...members, ...(split?.nodes ?? [])])
+    nodes.set(name, { name, url, region: null, answers: false });
+  nodes.set(node, { name: node, url: null, region, answers: true, cluster });
+  const sorted = [...nodes.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  return { node, at: new Date().toISOString(), nodes: sorted };
 }
 
 async function ask(node: RunningNode, path: string, timeoutMs: number): Promise<ShownCluster> {

@@ -25,7 +25,7 @@
 
 import type { Databases } from '../database/databases.ts';
 import { someNames } from '../database/some-names.ts';
-import { failure } from '../errors.ts';
+import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { isObject, objectIn } from '../peers/peer-json.ts';
@@ -155,17 +155,7 @@ export class NodeDepartures implements Departures {
       await this.#mustHaveOwners(node, []);
       return 'silent';
     }
-    const extent = await this.#ask(node, { op: 'extent', leaves: true });
-    if (extent === undefined) throw unsaid(node);
-    const need = extent.find(({ isNeeded }) => isNeeded === true)?.error;
-    if (need !== undefined)
-      throw failure('still_filling', `${need}. Nothing was changed; ask again.`, { retryAfterSeconds: 1 });
-    const staying = this.#staying(node);
-    await this.#mustHaveOwners(node, staying);
-    await this.#mustHaveDatabases(node, staying, extent);
-    const before = await this.#lacking(node, staying, extent);
-    const mustWait = before.some(({ error, passedOver }) => (error ?? passedOver) !== undefined);
-    if (changesIn(before) > changesLeftMax || mustWait) throw stillFilling(node, before);
+    const staying = await this.#mustBeNearlyCopied(node);
     const last = await this.#ask(node, { op: 'close' }, comparisonMsMax);
     if (last === undefined) throw unsaid(node);
     const deadline = this.#context.clock.monotonic() + lastChangesMsMax;
@@ -178,6 +168,34 @@ export class NodeDepartures implements Departures {
       }
       await pause(this.#context.clock, pollMs);
     }
+  }
+
+  async foresee(node: string): Promise<'ready' | 'silent' | TercetError> {
+    const { self, transport } = this.#context;
+    const isThere = node === self || transport.linkState(node).kind === 'up';
+    try {
+      await (isThere ? this.#mustBeNearlyCopied(node) : this.#mustHaveOwners(node, []));
+      return isThere ? 'ready' : 'silent';
+    } catch (error) {
+      if (error instanceof TercetError) return error;
+      throw error;
+    }
+  }
+
+  /** Returns the nodes that stay. @throws TercetError unless they lack at most a few changes of the node */
+  async #mustBeNearlyCopied(node: string): Promise<readonly string[]> {
+    const extent = await this.#ask(node, { op: 'extent', leaves: true });
+    if (extent === undefined) throw unsaid(node);
+    const need = extent.find(({ isNeeded }) => isNeeded === true)?.error;
+    if (need !== undefined)
+      throw failure('still_filling', `${need}. Nothing was changed; ask again.`, { retryAfterSeconds: 1 });
+    const staying = this.#staying(node);
+    await this.#mustHaveOwners(node, staying);
+    await this.#mustHaveDatabases(node, staying, extent);
+    const before = await this.#lacking(node, staying, extent);
+    const mustWait = before.some(({ error, passedOver }) => (error ?? passedOver) !== undefined);
+    if (changesIn(before) > changesLeftMax || mustWait) throw stillFilling(node, before);
+    return staying;
   }
 
   async stay(node: string): Promise<void> {

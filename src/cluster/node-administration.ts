@@ -17,7 +17,7 @@ import type { PeerTransport } from '../peers/peer-transport.ts';
 import { majorityOf } from '../replication/quorum.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { AdmittedNode, ClusterNodes, NewNode } from '../services/services.ts';
+import type { AdmittedNode, ClusterNodes, NewNode, RemovalPlan } from '../services/services.ts';
 import type { Addresses } from './addresses.ts';
 
 /** The time that a new node has to open its stream to this one. It is shorter if no process listens at the address. */
@@ -90,16 +90,30 @@ export class NodeAdministration implements ClusterNodes {
     }
   }
 
+  async planRemoval(name: string): Promise<RemovalPlan> {
+    const { leader, leftBehind = [], members } = this.#context.group().status();
+    const known = [...members, ...leftBehind];
+    const stays = (each: Pick<MemberStatus, 'id' | 'name'>) => each.name !== name && each.id !== name;
+    if (known.every(stays)) throw noSuchMember(name, known);
+    const electors = members.filter((each) => each.kind !== 'learner' && stays(each));
+    const silent = await this.#silentElectors();
+    const inTouch = electors.filter((each) => !silent.includes(each.name)).length;
+    const needed = majorityOf(Math.max(1, electors.length));
+    const handsOver = leader === name;
+    const obstacle = () => {
+      if (leader === undefined) return refusal('not_leader', name, members);
+      if (electors.every(({ kind }) => kind !== 'voter')) return refusal('last_voter', name, members);
+      if (handsOver && this.#context.leaderChoice === 'appointed') return appointFirst(name);
+      return inTouch < needed ? refusal('no_majority', name, members) : undefined;
+    };
+    return { voters: electors.length, needed, inTouch, handsOver, obstacle: obstacle() };
+  }
+
   /** Makes another node the leader, which then removes this one. So the cluster is never without a leader. @throws TercetError */
   async #handOver(name: string): Promise<void> {
     const hasSuccessor = this.#members().some((other) => other.kind === 'voter' && other.name !== name);
     if (!hasSuccessor) return;
-    if (this.#context.leaderChoice === 'appointed') {
-      throw failure(
-        'precondition_failed',
-        `${name} leads: appoint another one first, with "tercet promote".`,
-      );
-    }
+    if (this.#context.leaderChoice === 'appointed') throw appointFirst(name);
     if ((await this.#context.group().transferLeadership(undefined)) === 'done') throw failure('not_leader');
   }
 
@@ -195,6 +209,10 @@ export class NodeAdministration implements ClusterNodes {
     const { id, kind, url } = this.#memberNamed(name);
     return { name, id, kind, url: this.#context.addresses.urlOf(name) ?? url };
   }
+}
+
+function appointFirst(name: string): TercetError {
+  return failure('precondition_failed', `${name} leads: appoint another one first, with "tercet promote".`);
 }
 
 function noSuchMember(name: string, members: readonly Pick<MemberStatus, 'name'>[]): TercetError {

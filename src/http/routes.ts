@@ -11,7 +11,7 @@ import { changes } from './endpoints/changes.ts';
 import { changeCluster, deleteInCluster, showCluster } from './endpoints/cluster.ts';
 import { collaborate, issueEditorToken } from './endpoints/collaborate.ts';
 import { settleConflict, showConflicts } from './endpoints/conflicts.ts';
-import { serveConsole, serveUtils } from './endpoints/console.ts';
+import { leadFromFauxton, serveConsole } from './endpoints/console.ts';
 import {
   createDatabase,
   deleteDatabase,
@@ -140,7 +140,7 @@ export const routes: Routes = {
   server: new Map([
     ['_up', server('anyone', { GET: up })],
     ['_console', server('anyone', { GET: serveConsole })],
-    ['_utils', server('anyone', { GET: serveUtils })],
+    ['_utils', server('anyone', { GET: leadFromFauxton })],
     ['_uuids', server('anyone', { GET: uuids })],
     ['_membership', server('admin', { GET: membership })],
     ['_cluster_setup', server('admin', { GET: clusterState, POST: setUpCluster })],

@@ -90,4 +90,7 @@ export const messages = {
   sessionMarks: { kind: 90, form: 'request', by: 'sessions/questions.ts' },
   /** A question for the leaves of documents, before a write that may be a repetition is refused. */
   sessionLeaves: { kind: 91, form: 'request', by: 'sessions/questions.ts' },
+
+  /** A question for the status and the health of a node, for the overview. */
+  report: { kind: 110, form: 'request', by: 'overview/reports.ts' },
 } as const satisfies Record<string, Message>;

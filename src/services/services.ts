@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationChoice, SecurityObject } from '../database/model.ts';
+import type { TercetError } from '../errors.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { Collaboration, EditorTokens } from './collaboration.ts';
 import type { DesignFunctions } from './functions.ts';
@@ -14,6 +15,7 @@ import type { Sessions } from './sessions.ts';
 import type { Strategies } from './strategy.ts';
 import type { TlsServices } from './tls-services.ts';
 import type { UserDatabaseServices } from './user-databases.ts';
+import type { Watching } from './watching.ts';
 import type { Wholeness } from './wholeness.ts';
 
 /** The sender of a request, after authentication. */
@@ -259,7 +261,7 @@ export interface AdmittedNode {
 }
 
 /**
- * Changes the members of the group. All methods run on the leader only.
+ * Changes the members of the group. Changes run on the leader only.
  * @throws TercetError `not_found`, `conflict`, `precondition_failed`, `service_unavailable`, ... with what to do next
  */
 export interface ClusterNodes {
@@ -268,6 +270,19 @@ export interface ClusterNodes {
   /** Makes a learner that has caught up a voter. If the member that it replaces does not answer, that one becomes a learner first. */
   promote(name: string, replaced?: string): Promise<AdmittedNode>;
   remove(name: string): Promise<void>;
+  /** Changes nothing, and runs on any node. */
+  planRemoval(name: string): Promise<RemovalPlan>;
+}
+
+/** The group after a removal: its voters, the majority of them, and how many of them answer. */
+export interface RemovalPlan {
+  readonly voters: number;
+  readonly needed: number;
+  readonly inTouch: number;
+  /** Whether the node leads, so that another one has to take over first. */
+  readonly handsOver: boolean;
+  /** Why the group would refuse. */
+  readonly obstacle: TercetError | undefined;
 }
 
 /** Replaces an owner of a leaderless database that is gone for good (`node`) by another node (`by`). */
@@ -286,6 +301,8 @@ export interface Departures {
    * @throws TercetError `still_filling` with what is missing and where, `precondition_failed` when data would be lost
    */
   prepare(node: string): Promise<'copied' | 'silent'>;
+  /** Makes the first checks of {@link prepare} on any node, and returns its refusal. The node goes on taking writes. */
+  foresee(node: string): Promise<'ready' | 'silent' | TercetError>;
   /** Cancels the preparation: the node stays a member. */
   stay(node: string): Promise<void>;
   /** The databases of which this node lacks many changes that other nodes have. */
@@ -453,6 +470,7 @@ export interface Services {
   readonly owners?: OwnersService;
   readonly region?: RegionServices;
   readonly wholeness?: Wholeness;
+  readonly watching?: Watching;
   readonly node: {
     readonly name: string;
     readonly region: string | undefined;

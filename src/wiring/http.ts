@@ -8,11 +8,11 @@ import { corsSettings } from '../http/exchange/cors.ts';
 import { writtenCorsSettings } from '../http/exchange/written-cors.ts';
 import type { Certificates } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
-import type { Services } from '../services/services.ts';
 import { diskRoom } from '../store/disk-room.ts';
 import type { Store } from '../store/store.ts';
 import { packageDirectory, version } from '../version.ts';
 import type { Network } from './network.ts';
+import { type WatchedServices, watch } from './watching.ts';
 
 interface AppContext extends Network {
   readonly certificates: Certificates;
@@ -24,12 +24,13 @@ interface AppContext extends Network {
 
 export function createNodeApp(
   settings: NodeSettings,
-  { addresses, certificates, clusterUuid, log, refusals, store, transport, written }: AppContext,
-  services: Omit<Services, 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
+  context: AppContext,
+  parts: Omit<WatchedServices, 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
 ): App {
+  const { addresses, certificates, clusterUuid, log, refusals, store, transport, written } = context;
   const cors = corsSettings(settings.corsOrigins);
-  return createApp({
-    ...services,
+  const services: WatchedServices = {
+    ...parts,
     node: {
       name: settings.name,
       region: settings.region,
@@ -71,5 +72,6 @@ export function createNodeApp(
     reportPage: (text) => log.warn({}, text),
     reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
     warn: (fields, message) => log.warn(fields, message),
-  });
+  };
+  return createApp({ ...services, watching: watch(services, context) });
 }

@@ -153,6 +153,7 @@ function fakeCluster({ name, group, databases, listeners }: Fake): ClusterServic
         group.nodeChanges.push(`promote ${promoted}`);
         return { name: promoted, id: `${promoted}#ff`, url: undefined, kind: 'voter' };
       },
+      planRemoval: () => Promise.reject(failure('not_implemented')),
       remove: async (removed) => void group.nodeChanges.push(`remove ${removed}`),
     },
     leader: (waitMs) => waitForLeader(group, onLeaderChange, waitMs),

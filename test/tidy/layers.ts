@@ -23,10 +23,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   document: [],
   replication: [],
   'leaderless/core': ['document', 'replication'],
+  'overview/core': ['replication'],
   runtime: ['document'],
   store: [],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store'],
-  services: ['replication', 'leaderless/core', 'store', 'database'],
+  services: ['replication', 'leaderless/core', 'overview/core', 'store', 'database'],
   access: ['runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
   peers: ['runtime'],
@@ -237,6 +238,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
+  overview: ['overview/core', 'runtime', 'store', 'services', 'peers'],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
 };
 
@@ -248,6 +250,7 @@ export const pureFolders: readonly string[] = [
   'log/group/raft',
   'multi-leader/core',
   'leaderless/core',
+  'overview/core',
 ];
 
 /** Runs in browsers too: no Node modules. */

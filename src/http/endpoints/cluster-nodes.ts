@@ -1,7 +1,13 @@
 /** `/_cluster/nodes`: lists the members of the group, and adds, promotes and removes them. */
 
 import { failure, TercetError } from '../../errors.ts';
-import type { AdmittedNode, ClusterMember, ClusterServices, NewNode } from '../../services/services.ts';
+import type {
+  AdmittedNode,
+  ClusterMember,
+  ClusterServices,
+  NewNode,
+  Services,
+} from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
@@ -13,12 +19,13 @@ const requestBytesMax = 4_096;
 const requestDepthMax = 4;
 const attemptsMax = 3;
 
-export function showNodes(exchange: Exchange, cluster: ClusterServices): void {
+export function showNodes(exchange: Exchange, cluster: ClusterServices): void | Promise<void> {
   const [, , name, ...rest] = exchange.segments;
+  if (name !== undefined && rest.join('/') === 'removal') return showRemoval(exchange, cluster, name);
   if (rest.length > 0) throw failure('not_found', 'missing');
   const { leader, members } = cluster.status();
   if (name === undefined) {
-    const nodes = members.map((each) => shownMember(exchange, each, leader));
+    const nodes = members.map((each) => shownMember(exchange.services, each, leader));
     sendJson(exchange, 200, { leader: leader ?? null, nodes });
     return;
   }
@@ -27,19 +34,19 @@ export function showNodes(exchange: Exchange, cluster: ClusterServices): void {
     const names = members.map((each) => each.name).toSorted();
     throw failure('not_found', `${JSON.stringify(name)} is no member; there are ${names.join(', ')}.`);
   }
-  sendJson(exchange, 200, shownMember(exchange, found, leader));
+  sendJson(exchange, 200, shownMember(exchange.services, found, leader));
 }
 
 /** Only the leader knows the lag of a member, and when it was last heard. */
 export function shownMember(
-  exchange: Exchange,
+  services: Services,
   { name, id, kind, url, lagEntries, lagMs, lastHeardMs }: ClusterMember,
   leader: string | undefined,
 ): object {
   return {
     name,
     id,
-    url: urlOf(exchange, name) ?? url ?? null,
+    url: urlOf(services, name) ?? url ?? null,
     kind,
     role: name === leader ? 'leader' : kind === 'voter' ? 'follower' : kind,
     lag_entries: lagEntries ?? null,
@@ -53,8 +60,7 @@ export function rounded(milliseconds: number | undefined): number | null {
   return milliseconds === undefined ? null : Math.round(milliseconds);
 }
 
-export function urlOf(exchange: Exchange, name: string): string | undefined {
-  const { node } = exchange.services;
+export function urlOf({ node }: Services, name: string): string | undefined {
   return name === node.name ? node.url : node.peers.find((peer) => peer.name === name)?.url;
 }
 
@@ -83,10 +89,34 @@ export async function removeNode(exchange: Exchange, cluster: ClusterServices): 
   const [, , name, ...rest] = exchange.segments;
   if (rest.length > 0) throw failure('not_found', 'missing');
   if (name === undefined) throw failure('bad_request', 'Name the node: DELETE /_cluster/nodes/n4.');
+  if (flag(exchange.query, 'dry_run')) return showRemoval(exchange, cluster, name);
   const isForced = flag(exchange.query, 'force');
   await onLeader(exchange, cluster, async () => {
     const isSilent = await removeCopied(exchange, cluster, { name, isForced });
     sendJson(exchange, 200, { ok: true, removed: name, ...(isSilent && { warning: notCopied(name) }) });
+  });
+}
+
+/**
+ * `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself, because a leader of an earlier
+ * release would ignore `dry_run` and remove the node.
+ */
+async function showRemoval(exchange: Exchange, cluster: ClusterServices, name: string): Promise<void> {
+  if (!cluster.hasDocuments())
+    throw failure('service_unavailable', 'This node is a witness and knows no databases: ask another node.');
+  const { handsOver, inTouch, needed, obstacle, voters } = await cluster.nodes.planRemoval(name);
+  const isMember = cluster.status().members.some((each) => each.name === name);
+  const isChecked = obstacle === undefined && isMember && !flag(exchange.query, 'force');
+  const data = isChecked ? await exchange.services.departures?.foresee(name) : undefined;
+  const refusal = obstacle ?? (data instanceof TercetError ? data : undefined);
+  sendJson(exchange, 200, {
+    ok: refusal === undefined,
+    dry_run: true,
+    node: name,
+    refused: refusal?.reason,
+    warning: data === 'silent' ? notCopied(name) : undefined,
+    hands_over: handsOver,
+    quorum_after: { voters, needed, in_touch: inTouch },
   });
 }
 

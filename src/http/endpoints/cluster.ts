@@ -2,7 +2,7 @@
 
 import type { AckSettings } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
-import type { ClusterServices, ClusterStatus, JsonObject } from '../../services/services.ts';
+import type { ClusterServices, ClusterStatus, JsonObject, Services } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
@@ -12,25 +12,36 @@ import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { count, flag } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
 import { changeNodes, removeNode, rounded, showNodes, shownMember, urlOf } from './cluster-nodes.ts';
+import { showOverview, streamEvents } from './cluster-watching.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;
 /** Covers an election, or a transfer to a node that has to catch up first. */
 const promotionMsMax = 10_000;
 
-export function showCluster(exchange: Exchange): void {
+export function showCluster(exchange: Exchange): void | Promise<void> {
   const cluster = clusterOf(exchange);
-  if (exchange.segments[1] === 'nodes') {
-    showNodes(exchange, cluster);
-    return;
-  }
-  if (exchange.segments.length > 1) throw failure('not_found', 'missing');
-  const { query, services } = exchange;
+  const { query, segments, services } = exchange;
+  const { watching } = services;
+  const rest = segments.slice(1).join('/');
+  if (segments[1] === 'nodes') return showNodes(exchange, cluster);
+  if (watching && rest === 'overview') return showOverview(exchange, watching);
+  if (watching && rest === 'events') return streamEvents(exchange, watching);
+  if (segments.length > 1) throw failure('not_found', 'missing');
+  sendJson(exchange, 200, shownCluster(services, cluster, count(query, 'limit')));
+}
+
+/** @param limit the most databases whose ack policies are listed */
+export function shownCluster(
+  services: Services,
+  cluster: ClusterServices,
+  limit: number | undefined,
+): object {
   const { name, region, storeHealth, version } = services.node;
   const policies = [...cluster.policies()];
   const status = cluster.status();
   const { role, term, leader, kind, hasQuorum, quorum, commit, applied, epochs, members, removal } = status;
-  sendJson(exchange, 200, {
+  return {
     node: name,
     version,
     region_name: region ?? null,
@@ -38,7 +49,7 @@ export function showCluster(exchange: Exchange): void {
     kind: kind ?? null,
     removed: removal ?? null,
     awaits_admission: status.awaitsAdmission ?? false,
-    split: shownSplit(exchange, status),
+    split: shownSplit(services, status),
     disk: diskTrouble(storeHealth()) ?? (status.isForgetful ? forgetfulDisk : null),
     role,
     term,
@@ -53,26 +64,26 @@ export function showCluster(exchange: Exchange): void {
     leader_choice: cluster.leaderChoice,
     follower_writes: cluster.followerWrites,
     read_lease: cluster.readLease,
-    acknowledgement: Object.fromEntries(policies.slice(0, count(query, 'limit')).map(shownPolicy)),
+    acknowledgement: Object.fromEntries(policies.slice(0, limit).map(shownPolicy)),
     acknowledgement_total: policies.length,
     epochs: epochs.map((epoch) => ({
       term: epoch.term,
       leader: epoch.leader,
       first_index: epoch.firstIndex,
     })),
-    nodes: members.map((each) => shownMember(exchange, each, leader)),
+    nodes: members.map((each) => shownMember(services, each, leader)),
     left_behind: status.leftBehind ?? [],
     silent_nodes: shownSilences(silenceOfPeers(services)),
     silent_regions: shownSilences(silenceOfRegions(services)),
-    region: shownRegion(exchange),
-    topology: shownTopology(exchange),
-    links: shownLinks(exchange),
-  });
+    region: shownRegion(services),
+    topology: shownTopology(services),
+    links: shownLinks(services),
+  };
 }
 
 /** Null for a node that is a region of its own. */
-function shownRegion(exchange: Exchange): object | null {
-  const { region } = exchange.services;
+function shownRegion(services: Services): object | null {
+  const { region } = services;
   const status = region?.status();
   if (region === undefined || status === undefined) return null;
   const { applied, commit, hasQuorum, leader, members, role, term } = status;
@@ -82,14 +93,14 @@ function shownRegion(exchange: Exchange): object | null {
     term,
     leader: leader ?? null,
     has_quorum: hasQuorum ?? null,
-    missing_votes: missingVotes(exchange.services, region.leadership) ?? null,
+    missing_votes: missingVotes(services, region.leadership) ?? null,
     commit,
     applied,
-    nodes: members.map((each) => shownMember(exchange, each, leader)),
+    nodes: members.map((each) => shownMember(services, each, leader)),
   };
 }
 
-function shownTopology({ services: { region } }: Exchange): object | null {
+function shownTopology({ region }: Services): object | null {
   if (region === undefined) return null;
   const { detour = null, name } = region.topology();
   return { name, detour };
@@ -99,7 +110,7 @@ function shownTopology({ services: { region } }: Exchange): object | null {
  * The regions, or nodes, from which this node copies multi-leader databases: how many of their changes are not here yet, and for how
  * long this node has lacked some.
  */
-function shownLinks({ services }: Exchange): readonly object[] {
+function shownLinks(services: Services): readonly object[] {
   const links = services.replications.figures?.().links ?? [];
   const peers = [...new Set(links.map(({ peer }) => peer))].toSorted();
   return peers.map((from) => {
@@ -114,9 +125,9 @@ function shownLinks({ services }: Exchange): readonly object[] {
   });
 }
 
-function shownSplit(exchange: Exchange, { split }: ClusterStatus): object | null {
+function shownSplit(services: Services, { split }: ClusterStatus): object | null {
   if (split === undefined) return null;
-  const nodes = split.nodes.map((name) => ({ name, url: urlOf(exchange, name) ?? null }));
+  const nodes = split.nodes.map((name) => ({ name, url: urlOf(services, name) ?? null }));
   return { nodes, advice: split.advice };
 }
 

@@ -55,7 +55,7 @@ export async function serveConsole(exchange: Exchange): Promise<void> {
 }
 
 /** `/_utils`, where CouchDB has its console. */
-export function serveUtils(exchange: Exchange): void {
+export function leadFromFauxton(exchange: Exchange): void {
   const rest = exchange.segments.slice(1).join('/');
   if (!wantsConsole(exchange) || !['', 'index.html'].includes(rest)) throw failure('not_found', 'missing');
   redirectToConsole(exchange);

@@ -1,4 +1,4 @@
-/** What the nodes answer to `tercet status`, and whether that is well. Optional members are missing in earlier releases. */
+/** The status that each node tells, and whether that is well. Optional members are missing in earlier releases. */
 
 /** The answer of `GET /_cluster`. */
 export interface ShownCluster {
@@ -88,13 +88,28 @@ export interface ShownLink {
   readonly error?: string | null;
 }
 
+/** The answer of `GET /_cluster/nodes/{name}/removal`. */
+export interface ShownRemoval {
+  readonly refused?: string;
+  readonly warning?: string;
+  readonly hands_over: boolean;
+  readonly quorum_after: { readonly voters: number; readonly needed: number; readonly in_touch: number };
+}
+
 export interface SeenNode {
   readonly name: string;
   readonly url: string | null;
   /** Undefined when the node did not answer. */
-  readonly cluster: ShownCluster | undefined;
+  readonly cluster?: ShownCluster | undefined;
   /** Whether the node is in another group than the node that was asked first. */
   readonly isStranger?: boolean;
+}
+
+/** Two nodes may both say that they lead, until the old leader hears of the new one. The higher term is right. */
+export function leaderOf(seen: readonly SeenNode[]): ShownCluster | undefined {
+  return seen
+    .flatMap(({ cluster, isStranger }) => (cluster?.role === 'leader' && !isStranger ? [cluster] : []))
+    .toSorted((left, right) => right.term - left.term)[0];
 }
 
 /** Each region with several nodes, as the node of it says that has heard of the latest leader. */

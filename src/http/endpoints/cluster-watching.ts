@@ -1,0 +1,51 @@
+/** `/_cluster/overview` and `/_cluster/events`. */
+
+import type { Watching } from '../../services/watching.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { sendJson } from '../exchange/respond.ts';
+import { startFeed } from '../feeds/feed.ts';
+import { count } from '../input/query.ts';
+
+const heartbeatMsDefault = 15_000;
+const lookMs = 1_000;
+
+export async function showOverview(exchange: Exchange, watching: Watching): Promise<void> {
+  const { query } = exchange;
+  const wish = { limit: count(query, 'limit'), events: count(query, 'events') };
+  sendJson(exchange, 200, await watching.overview(wish));
+}
+
+export async function streamEvents(exchange: Exchange, { events, look }: Watching): Promise<void> {
+  const query = new Map([
+    ['heartbeat', String(heartbeatMsDefault)],
+    ...exchange.query,
+    ['feed', 'eventsource'],
+  ]);
+  const feed = startFeed(exchange, query);
+  if (feed === undefined) return;
+  let last = feed.since === 'now' ? events.after(undefined).at(-1)?.id : feed.since;
+  let wake = () => {};
+  const stop = events.onEvent(() => wake());
+  const timer = setInterval(look, lookMs);
+  feed.patience.addEventListener('abort', () => wake());
+  try {
+    feed.open();
+    while (!feed.patience.aborted) {
+      const news = new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+      for (const { id, kind, ...data } of events.after(last)) {
+        feed.answer.text(`event: ${kind}\n`);
+        feed.row(id, JSON.stringify(data));
+        last = id;
+      }
+      await feed.flush();
+      await news;
+    }
+    feed.answer.end();
+  } finally {
+    stop();
+    clearInterval(timer);
+    feed.release();
+  }
+}

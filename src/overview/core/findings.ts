@@ -1,0 +1,183 @@
+/**
+ * Everything that is wrong with a cluster, the most urgent first. A cause stands before its consequences: two full disks come
+ * before the majority that they cost. sentences.ts has the words.
+ */
+
+import type { OverviewNode } from './overview.ts';
+import { type AnsweringNode, namesOf, type Situation, unmetNeeds, writersIn } from './situation.ts';
+
+/** The facts that a sentence may name. */
+export interface Found {
+  readonly nodes: readonly string[];
+  /** A second name or text: a region, another node, or a reason that a node gave. */
+  readonly other?: string | undefined;
+  readonly silentMs?: number | undefined;
+}
+
+type Rule = (situation: Situation) => Found | undefined | false;
+
+/** A follower under load is always a moment behind. */
+export const lagMsMax = 5_000;
+/** All links to a frozen node break within this time. Until then it cannot be told from one behind a broken link. */
+const cutMsMin = 5_000;
+const freeShareMin = 0.1;
+const freeBytesEnough = 10e9;
+
+const rules = {
+  removed: ({ asked }) => Boolean(asked.cluster.removed) && { nodes: [asked.name] },
+  split: ({ asked }) => some(asked.cluster.split?.nodes ?? [], asked.name),
+  notAdded: ({ asked: { cluster, name, url }, view }) =>
+    cluster.awaits_admission && !namesOf(view.nodes).includes(name) && { nodes: [name], other: url ?? 'URL' },
+  refused: ({ answering, silent }) => {
+    const refused = [...silent, ...answering].filter(({ refusal }) => refusal !== undefined);
+    return some(refused, refused[0]?.refusal);
+  },
+  diskFull: disks(/disk_full/),
+  diskSilent: disks(/disk_silent|not answered/),
+  diskFailed: disks(/disk_failure/),
+  openFiles: disks(/too_many_open_files/),
+  late: ({ silent }) => silent.every(({ late }) => late) && some(silent),
+  founding: ({ asked, silent, view }) =>
+    view.nodes.length === 0 && !asked.cluster.disk && some(silent, asked.name),
+  onlyWitnesses: (situation) =>
+    situation.answering.every(({ cluster }) => cluster.kind === 'witness') && some(situation.silent),
+  minority: (situation) => {
+    const silent = situation.silent.filter(({ name }) => situation.group.missing.includes(name));
+    return situation.group.spare < 0 && silence(silent, furthest(situation));
+  },
+  lostVotes: (situation) => {
+    const { answering, group } = situation;
+    const emptied = answering.filter(({ cluster, name }) => group.missing.includes(name) && !cluster.disk);
+    return group.spare < 0 && some(emptied, furthest(situation));
+  },
+  cut: ({ answering, asked, silent }) => {
+    const isReachedByOthers = ({ last_heard_ms: silentMs = 0, name }: OverviewNode) =>
+      silentMs > cutMsMin && answering.some((node) => node !== asked && node.health?.linked.includes(name));
+    const cuts = answering.map(({ cluster, name }) =>
+      some(
+        answering.filter((node) => namesOf(cluster.silent_nodes ?? []).includes(node.name)),
+        name,
+      ),
+    );
+    return some(silent.filter(isReachedByOthers), asked.name) ?? cuts.find(Boolean);
+  },
+  notAppointed: (situation) =>
+    lacksLeader(situation) &&
+    situation.view.leader_choice === 'appointed' && { nodes: [], other: furthest(situation) },
+  leaderSilent: (situation) => {
+    const last = situation.view.epochs.at(-1)?.leader.replace(/#.*/, '');
+    return lacksLeader(situation) && some(situation.silent.filter(({ name }) => name === last));
+  },
+  electing: (situation) => lacksLeader(situation) && { nodes: [] },
+  regionMinority: ({ regions }) => {
+    const region = regions.find(({ missing, spare }) => spare < 0 && missing.length > 0);
+    return region && { nodes: region.missing, other: region.name };
+  },
+  regionSilent: ({ answering, silent }) => {
+    const lost = silent.find(({ region }) => region && answering.every((node) => node.region !== region));
+    return (
+      lost &&
+      silence(
+        silent.filter(({ region }) => region === lost.region),
+        lost.region ?? '',
+      )
+    );
+  },
+  silent: ({ silent }) => silence(silent),
+  regionElecting: ({ regions }) => {
+    const region = regions.find(({ leader, missing, spare }) => !leader && (spare >= 0 || !missing.length));
+    return region && { nodes: [], other: region.name };
+  },
+  diskForgot: disks(/lost writes/),
+  damaged: where(({ health }) => health?.damaged_values),
+  certificateExpired: where(({ health }) => health?.certificate === 'expired'),
+  ownerRemoved: where(({ cluster }) => cluster.filling?.includes('takes the place of')),
+  filling: where(({ cluster }) => cluster.filling),
+  idle: where(({ cluster }) => cluster.kind === null && !cluster.disk),
+  diskLow: where(({ health }) => health?.room && isLow(health.room)),
+  lagging: ({ view }) => some(view.nodes.filter(({ lag_ms }) => (lag_ms ?? 0) > lagMsMax)),
+  copying: ({ answering, silent }) => {
+    const away = silent.flatMap(({ name, region }) => [name, region]);
+    const behind = answering.flatMap(({ cluster: { links = [] }, name }) =>
+      links
+        .filter(({ from, lag_ms: lagMs = 0 }) => lagMs > lagMsMax && !away.includes(from))
+        .map(({ error, from }) => ({ nodes: [name], other: error ? `${from} (${error})` : from })),
+    );
+    return behind[0];
+  },
+  tooFewNodes: (situation) =>
+    situation.silent.length + situation.group.missing.length === 0 &&
+    situation.group.leader !== undefined &&
+    unmetNeeds(situation).length > 0 && { nodes: [] },
+  replications: where(({ health }) => health?.failing_replications),
+  certificateEnding: where(({ health }) => health?.certificate === 'ending'),
+  choicesDiffer: differing(({ cluster }) => cluster.leader_choice),
+  detour: ({ answering }) => {
+    const other = answering.map(({ cluster }) => cluster.topology?.detour).find(Boolean);
+    return other ? { nodes: [], other } : undefined;
+  },
+  leftBehind: ({ view: { left_behind: nodes = [] } }) => nodes.length > 0 && { nodes },
+  versionsDiffer: differing(({ cluster }) => cluster.version),
+} satisfies Record<string, Rule>;
+
+export type Cause = keyof typeof rules;
+export type Finding = Found & { readonly cause: Cause };
+
+/** These causes follow from any more urgent one about the same nodes. */
+const consequences: readonly Cause[] = ['silent', 'filling', 'idle', 'lagging'];
+
+export function findingsOf(situation: Situation): readonly Finding[] {
+  const findings: Finding[] = [];
+  for (const [cause, rule] of Object.entries(rules) as [Cause, Rule][]) {
+    const found = rule(situation);
+    if (!found) continue;
+    const isNew = (name: string) => findings.every(({ nodes }) => !nodes.includes(name));
+    const nodes = consequences.includes(cause) ? found.nodes.filter(isNew) : found.nodes;
+    if (nodes.length > 0 || found.nodes.length === 0) findings.push({ ...found, nodes, cause });
+  }
+  return findings;
+}
+
+export function isLow(room: { readonly free_bytes: number; readonly size_bytes: number }): boolean {
+  return room.free_bytes < Math.min(freeShareMin * room.size_bytes, freeBytesEnough);
+}
+
+function some(nodes: readonly { readonly name: string }[], other?: string): Found | undefined {
+  return nodes.length === 0 ? undefined : { nodes: [...new Set(namesOf(nodes))], other };
+}
+
+function silence(nodes: readonly OverviewNode[], other?: string): Found | undefined {
+  const found = some(nodes, other);
+  return found && { ...found, silentMs: Math.min(...nodes.map((node) => node.last_heard_ms ?? 0)) };
+}
+
+function where(isSo: (node: AnsweringNode) => unknown): Rule {
+  return ({ answering }) => some(answering.filter(isSo));
+}
+
+/** Nodes of all releases describe their disks by the same texts: see http/exchange/disk-trouble.ts. */
+function disks(trouble: RegExp): Rule {
+  return where(({ cluster }) => trouble.test(cluster.disk ?? ''));
+}
+
+function differing(of: (node: AnsweringNode) => string | undefined): Rule {
+  return ({ answering }) =>
+    new Set(answering.map(of)).size > 1 && {
+      nodes: [],
+      other: answering.map((node) => `${node.name} ${of(node) ?? '?'}`).join(', '),
+    };
+}
+
+/** Whether enough nodes could vote, and none of them leads. */
+function lacksLeader({ group }: Situation): boolean {
+  return group.leader === undefined && group.spare >= 0;
+}
+
+/** The node to promote. The dry run names one that knows still more. */
+function furthest(situation: Situation): string {
+  const rank = ({ cluster }: AnsweringNode) => Number(cluster.kind === 'voter');
+  const [best] = writersIn(situation).toSorted(
+    (left, right) => rank(right) - rank(left) || right.cluster.commit - left.cluster.commit,
+  );
+  return best?.name ?? 'NODE';
+}

@@ -1,0 +1,61 @@
+/** The answer of `GET /_cluster/overview`: all nodes, as far as the asked one reaches them. */
+
+import type { StrategyName } from '../../strategies.ts';
+import type { ClusterEvent } from './events.ts';
+import type { ShownCluster } from './status-answers.ts';
+
+export interface Overview {
+  /** The node that was asked. */
+  readonly node: string;
+  /** The time by its clock. */
+  readonly at: string;
+  readonly nodes: readonly OverviewNode[];
+}
+
+/** What a node says about itself. A node of an earlier release tells only `cluster`. */
+export interface Report {
+  readonly cluster: ShownCluster;
+  readonly health?: Health;
+  readonly events?: readonly ClusterEvent[];
+}
+
+export interface OverviewNode extends Partial<Report> {
+  readonly name: string;
+  readonly url: string | null;
+  readonly region: string | null;
+  readonly answers: boolean;
+  /** The node has not answered for at least this time. */
+  readonly last_heard_ms?: number;
+  /** The node's link is up, and its answer may be on its way. */
+  readonly late?: boolean;
+  /** Why the node and the asked one do not speak with each other, although both run. */
+  readonly refusal?: string | undefined;
+}
+
+export interface Health {
+  /** Null for a node in memory, and for a disk that does not tell. */
+  readonly room: { readonly free_bytes: number; readonly size_bytes: number } | null;
+  readonly damaged_values: number;
+  readonly certificate: 'valid' | 'ending' | 'expired' | null;
+  /** The peers to which the node has a stream. */
+  readonly linked: readonly string[];
+  readonly hints: number;
+  readonly failing_replications: number;
+  readonly open_conflicts: number;
+  /** The number of databases, without those of the system. */
+  readonly databases: Readonly<Partial<Record<StrategyName, number>>>;
+  readonly needs: readonly CountedNeed[];
+}
+
+/** The nodes that must confirm a write, for a database that a majority may not satisfy. */
+export type Need =
+  | { readonly followers: number | 'all' }
+  | {
+      readonly owners: readonly string[];
+      readonly stand_ins: readonly string[];
+      readonly w: number;
+      readonly pw: number;
+    };
+
+/** Databases with equal needs are counted together, so the answer does not grow with their number. */
+export type CountedNeed = Need & { readonly databases: number; readonly example: string };

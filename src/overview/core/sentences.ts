@@ -1,0 +1,159 @@
+/** The words of verdict.ts in English. */
+
+import type { Cause } from './findings.ts';
+
+interface Named {
+  readonly nodes: string;
+  readonly isOne: boolean;
+  readonly other: string;
+  readonly since: string;
+}
+
+export type Sentences = typeof english;
+
+const has = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'has' : 'have'}`;
+const is = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'is' : 'are'}`;
+const it = ({ isOne }: Named) => (isOne ? 'it' : 'them');
+const force = (node: string) => `\`tercet promote ${node} --force --dry-run\` says what going on may lose.`;
+const election = 'An election takes seconds. If it lasts, `tercet promote NODE --force --dry-run` says why.';
+
+const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, action: string]>> = {
+  removed: ({ nodes }) => [`${nodes} was removed from the cluster.`, 'Stop it, or add it again at a member.'],
+  split: (named) => [
+    `${is(named)} in another cluster than ${named.other}.`,
+    'Keep the data of one side: copy the rest to it, and start the other side with empty directories.',
+  ],
+  notAdded: ({ nodes, other }) => [
+    `${nodes} is no member yet.`,
+    `Unless the members have it in \`--peers\`, run \`tercet node add ${nodes}=${other}\` at one of them.`,
+  ],
+  refused: ({ nodes, other }) => [`The link to ${nodes} is refused.`, other],
+  diskFull: ({ nodes }) => [`The disk is full on ${nodes}.`, 'Make room: writing resumes without a restart.'],
+  diskSilent: ({ nodes }) => [
+    `The disk does not answer on ${nodes}.`,
+    'Reconnect it: writing resumes without a restart.',
+  ],
+  diskFailed: ({ nodes }) => [
+    `The disk fails on ${nodes}.`,
+    "The node's log has the system's reason. Repair or replace the disk.",
+  ],
+  openFiles: (named) => [`${has(named)} too many open files.`, 'Raise `ulimit -n`, or `LimitNOFILE`.'],
+  late: (named) => [`${has(named)} not answered in time.`, 'If that lasts, check the load and the network.'],
+  founding: (named) => [
+    `${named.other} has no data yet, and waits for ${named.nodes}.`,
+    `Start ${it(named)}: a cluster is founded once all nodes of \`--peers\` answer.`,
+  ],
+  onlyWitnesses: ({ nodes }) => [
+    'Only witnesses answer, and they keep no documents.',
+    `Bring back ${nodes}. If all disks are lost, found a new cluster and restore a backup.`,
+  ],
+  minority: (named) => [
+    `No majority in reach: ${has(named)} not answered since ${named.since}.`,
+    `Start ${it(named)}, or check the network. Only for nodes that are gone for good: ${force(named.other)}`,
+  ],
+  lostVotes: (named) => [
+    `No majority: ${is(named)} running without the cluster's log.`,
+    `Check the data directories. If the disks are lost, ${force(named.other)}`,
+  ],
+  cut: ({ nodes, other }) => [
+    `${other} does not reach ${nodes}, though others do.`,
+    'Check the network between them, and the addresses in `--peers`.',
+  ],
+  notAppointed: ({ other }) => [
+    'No leader answers, and leaders are appointed here.',
+    `Appoint one: \`tercet promote ${other}\`.`,
+  ],
+  leaderSilent: ({ nodes }) => [`${nodes}, the last leader, does not answer.`, election],
+  electing: () => ['No leader answers.', election],
+  regionMinority: (named) => [
+    `No majority in reach in region ${named.other}: ${is(named)} missing.`,
+    `Bring ${it(named)} back, or remove nodes that are gone for good.`,
+  ],
+  regionSilent: ({ nodes, other, since }) => [
+    `Region ${other} (${nodes}) has not answered since ${since}.`,
+    'Start its nodes, or check the network. Its latest writes arrive when it is back.',
+  ],
+  silent: (named) => [
+    `${has(named)} not answered since ${named.since}.`,
+    `Start ${it(named)}, or check the network. After a lost disk, start with an empty directory.`,
+  ],
+  regionElecting: ({ other }) => [`Region ${other} has no leader.`, 'An election takes seconds.'],
+  diskForgot: ({ nodes }) => [
+    `The disk lost confirmed writes on ${nodes}.`,
+    'The others fill the node again. Check that its disk honours fsync.',
+  ],
+  damaged: ({ nodes }) => [
+    `The disk damaged data on ${nodes}.`,
+    'Other replicas repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
+  ],
+  certificateExpired: ({ nodes }) => [
+    `The certificate has expired on ${nodes}, so new connections fail.`,
+    'Put a new one in its place. No restart is needed.',
+  ],
+  ownerRemoved: ({ nodes }) => [
+    `A leaderless replica on ${nodes} waits for an owner that was removed.`,
+    'Add a node that takes its place.',
+  ],
+  filling: (named) => [`${is(named)} catching up.`, 'Stop no other node until that is done.'],
+  idle: (named) => [
+    `${is(named)} not taking part in the cluster.`,
+    "If that lasts, the node's log says why.",
+  ],
+  diskLow: ({ nodes }) => [`The disk is almost full on ${nodes}.`, 'Make room, or compact databases.'],
+  lagging: (named) => [`${is(named)} behind the leader.`, 'If the lag grows, check disk, load and network.'],
+  copying: ({ nodes, other }) => [
+    `${nodes} is behind in copying from ${other}.`,
+    'If the lag grows, check the network between them.',
+  ],
+  tooFewNodes: () => [
+    'A database needs more nodes than it has.',
+    'Add a node, or lower the numbers in `_replication` of that database.',
+  ],
+  replications: ({ nodes }) => [
+    `A replication fails on ${nodes}.`,
+    '`/_scheduler/jobs` there has the error.',
+  ],
+  certificateEnding: ({ nodes }) => [
+    `The certificate ends soon on ${nodes}.`,
+    'Put a new one in its place. No restart is needed.',
+  ],
+  choicesDiffer: ({ other }) => [
+    `The nodes choose leaders in different ways (${other}).`,
+    'Start all with the same `--leader-choice`.',
+  ],
+  detour: ({ other }) => [`Regions do not copy along their topology: ${other}.`, 'Check `--topology`.'],
+  leftBehind: (named) => [
+    `The cluster went on without ${named.nodes}.`,
+    `Start ${it(named)} again, or remove nodes that never return.`,
+  ],
+  versionsDiffer: ({ other }) => [
+    `The nodes run different releases (${other}).`,
+    'Finish the upgrade, one node after the other.',
+  ],
+};
+
+export const english = {
+  causes,
+  unreached: {
+    what: 'This page reaches no node.',
+    effect: 'The state of the cluster is unknown.',
+    action: 'Check the node and your network. The page keeps trying.',
+  },
+  well: (count: number, leader: string): string =>
+    count === 1
+      ? `All is well: ${leader} runs alone.`
+      : `All is well: ${count} nodes answer, and ${leader} leads.`,
+  writes: 'All databases take writes.',
+  writesAt: (nodes: string) => `All databases take writes through ${nodes}.`,
+  hasLeader: 'The cluster has a leader.',
+  noSpare: 'No further voter may fail.',
+  unknown: 'The next answer will show whether writes are affected.',
+  outside: (node: string) => `${node} takes no writes for the cluster.`,
+  apart: 'The two sides do not replicate.',
+  noWrites: (nodes: string) => `No write can be stored on ${nodes}.`,
+  noLeader: 'Single-leader databases take no writes.',
+  noLeaderAt: (node: string) => `Single-leader databases take no writes through ${node}.`,
+  noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
+  unconfirmed: (database: string, more: number) =>
+    `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,
+};

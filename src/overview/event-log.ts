@@ -1,0 +1,58 @@
+/** The last events of this node, in memory. */
+
+import type { Clock, Random } from '../runtime/ports.ts';
+import type { ClusterEvents } from '../services/watching.ts';
+import { type ClusterEvent, type Fact, isAssumed, subjectOf } from './core/events.ts';
+
+const eventsMax = 1_000;
+
+interface EventLogContext {
+  readonly self: string;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly random: Pick<Random, 'hex'>;
+}
+
+export class EventLog implements ClusterEvents {
+  readonly #context: EventLogContext;
+  /** Ids name the run of the node, so an id from before a restart skips nothing. */
+  readonly #run: string;
+  readonly #events: ClusterEvent[] = [];
+  /** The last fact about each subject, unless that one is assumed. */
+  readonly #known = new Map<string, string>();
+  readonly #listeners = new Set<() => void>();
+  #count = 0;
+
+  constructor(context: EventLogContext) {
+    this.#context = context;
+    this.#run = `${context.self}-${context.random.hex(4)}`;
+  }
+
+  /** Adds an event if the fact is new. */
+  note(fact: Fact): void {
+    if (!this.learn(fact)) return;
+    const { clock, self } = this.#context;
+    this.#count += 1;
+    const at = new Date(clock.now()).toISOString();
+    if (this.#events.push({ id: `${this.#run}-${this.#count}`, at, node: self, ...fact }) > eventsMax)
+      this.#events.shift();
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Takes a fact without an event, and says whether it is new. */
+  learn(fact: Fact): boolean {
+    const subject = subjectOf(fact);
+    if (isAssumed(fact)) return this.#known.delete(subject);
+    const [before, now] = [this.#known.get(subject), JSON.stringify(fact)];
+    this.#known.set(subject, now);
+    return before !== now;
+  }
+
+  after(id: string | undefined): readonly ClusterEvent[] {
+    return this.#events.slice(this.#events.findLastIndex((event) => event.id === id) + 1);
+  }
+
+  onEvent(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+}

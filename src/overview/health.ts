@@ -1,0 +1,80 @@
+/** The figures of this node that the overview has beside its status. */
+
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { within } from '../runtime/within.ts';
+import type { Services } from '../services/services.ts';
+import type { StrategyName } from '../strategies.ts';
+import type { CountedNeed, Health, Need } from './core/overview.ts';
+
+const roomMsMax = 100;
+
+interface HealthContext {
+  readonly services: Services;
+  readonly transport: Pick<PeerTransport, 'linkState'>;
+  readonly clock: Clock;
+}
+
+export function healthReader({ clock, services, transport }: HealthContext): () => Promise<Health> {
+  const { leaderless, node, replications } = services;
+  let room: Health['room'] = null;
+  let measuring: Promise<void> | undefined;
+  const measure = async () => {
+    const told = await node.diskRoom?.();
+    room = told ? { free_bytes: told.freeBytes, size_bytes: told.sizeBytes } : null;
+    measuring = undefined;
+  };
+  return async () => {
+    // A silent disk keeps a thread for each question, so it gets only one.
+    measuring ??= measure();
+    await within(clock, roomMsMax, measuring);
+    const hints = [...(leaderless?.figures().hintsPending.values() ?? [])];
+    return {
+      room,
+      damaged_values: node.storeDamage?.().lost ?? 0,
+      certificate: certificateOf(services, clock.now()),
+      linked: node.peers.map(({ name }) => name).filter((name) => transport.linkState(name).kind === 'up'),
+      hints: hints.reduce((sum, tally) => sum + tally.hints, 0),
+      failing_replications: replications.figures?.().states.crashing ?? 0,
+      ...ofDatabases(services),
+    };
+  };
+}
+
+function certificateOf({ tls }: Services, now: number): Health['certificate'] {
+  if (tls?.shown === undefined) return null;
+  if (now >= tls.shown.validUntilMs) return 'expired';
+  return now >= tls.shown.renewFromMs ? 'ending' : 'valid';
+}
+
+function ofDatabases(services: Services): Pick<Health, 'databases' | 'needs' | 'open_conflicts'> {
+  const { databases } = services;
+  const counts: Partial<Record<StrategyName, number>> = {};
+  const needs = new Map<string, CountedNeed>();
+  let conflicts = 0;
+  for (const name of databases.names()) {
+    const { strategy } = databases.replication(name);
+    if (!name.startsWith('_')) counts[strategy] = (counts[strategy] ?? 0) + 1;
+    conflicts += databases.get(name).openConflicts() ?? 0;
+    const need = needOf(services, name);
+    if (need === undefined) continue;
+    const key = JSON.stringify(need);
+    const alike = needs.get(key) ?? { ...need, databases: 0, example: name };
+    needs.set(key, { ...alike, databases: alike.databases + 1 });
+  }
+  return { databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
+}
+
+function needOf({ databases, leaderless }: Services, name: string): Need | undefined {
+  const replication = databases.replication(name);
+  if (replication.ack !== undefined) {
+    const { followers, policy } = replication.ack;
+    if (policy === 'sync') return { followers: 'all' };
+    return policy === 'semi-sync' && followers !== 'majority' ? { followers } : undefined;
+  }
+  const place = leaderless?.place(name);
+  if (place === undefined) return undefined;
+  const { pw, quorum, w } = place.settings;
+  const standIns = quorum === 'sloppy' ? place.standIns.toSorted() : [];
+  return { owners: place.owners.toSorted(), stand_ins: standIns, w, pw };
+}

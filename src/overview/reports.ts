@@ -1,0 +1,115 @@
+/**
+ * Gathers the reports of all nodes into an overview.
+ *
+ * The overview waits only a moment for each node. A question stays open after that, and its answer serves the next overview. So a
+ * far or busy node shows with a report that is a moment old, and does not pass for a silent one.
+ */
+
+import type { Peer } from '../config.ts';
+import type { Inbox } from '../peers/inbox.ts';
+import { messages } from '../peers/messages.ts';
+import { objectIn } from '../peers/peer-json.ts';
+import { isOfEarlierRelease, PeerRequestError } from '../peers/peer-link.ts';
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { within } from '../runtime/within.ts';
+import type { Services } from '../services/services.ts';
+import type { ReportWish } from '../services/watching.ts';
+import type { Overview, OverviewNode, Report } from './core/overview.ts';
+
+const waitMs = 300;
+/** A node counts as silent once it has left a question open for so long. */
+const answerMsMax = 1_200;
+const reportAgeMsMax = 2_500;
+
+interface ReportsContext extends Pick<Services, 'node' | 'region'> {
+  readonly inbox: Inbox;
+  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly clock: Clock;
+  readonly own: (wish: ReportWish) => Promise<Report>;
+  /** Asks a node of an earlier release over HTTP. */
+  readonly askEarlier: (url: string, wish: ReportWish) => Promise<Report | undefined>;
+}
+
+/** The end of a question. */
+interface Outcome {
+  readonly report: Report | undefined;
+  readonly limit: ReportWish['limit'];
+  readonly endedAt: number;
+}
+
+export class Reports {
+  readonly #context: ReportsContext;
+  readonly #last = new Map<string, Outcome>();
+
+  constructor(context: ReportsContext) {
+    this.#context = context;
+    context.inbox.answer(messages.report, async (_, bytes) =>
+      Buffer.from(JSON.stringify(await context.own(objectIn(bytes) as ReportWish))),
+    );
+  }
+
+  readonly overview = async (wish: ReportWish): Promise<Overview> => {
+    const { clock, node, own } = this.#context;
+    const report = await own(wish);
+    const { nodes: members, split } = report.cluster;
+    // A node knows no members before it has joined, and while its disk fails.
+    const listed = [...(members.length > 0 ? members : node.peers), ...(split?.nodes ?? [])];
+    const urls = new Map(listed.map(({ name, url }) => [name, url]));
+    urls.delete(node.name);
+    const others = await Promise.all([...urls].map(([name, url]) => this.#other(name, url, wish)));
+    const self = {
+      name: node.name,
+      url: node.url ?? null,
+      region: node.region ?? null,
+      answers: true,
+      ...report,
+    };
+    return {
+      node: node.name,
+      at: new Date(clock.now()).toISOString(),
+      nodes: [self, ...others].toSorted((left, right) => (left.name < right.name ? -1 : 1)),
+    };
+  };
+
+  async #other(name: string, url: string | null, wish: ReportWish): Promise<OverviewNode> {
+    const { clock, node, region } = this.#context;
+    const asking = this.#ask({ name, url: url ?? '' }, wish).then((report) => {
+      const outcome = { report, limit: wish.limit, endedAt: clock.monotonic() };
+      this.#last.set(name, outcome);
+      return outcome;
+    });
+    const outcome = (await within(clock, waitMs, asking)) ?? this.#recent(name, wish);
+    const report = outcome?.report;
+    const known = { name, url, region: report?.cluster.region_name ?? region?.regionOf(name) ?? null };
+    if (report !== undefined) return { ...known, answers: true, ...report };
+    const silentMs = Math.round(region?.silentMs(name) ?? 0);
+    return {
+      ...known,
+      answers: false,
+      last_heard_ms: silentMs,
+      late: outcome === undefined && silentMs === 0,
+      refusal: node.peerRefusals?.().find(({ peer }) => peer === name)?.reason,
+    };
+  }
+
+  #recent(name: string, { limit }: ReportWish): Outcome | undefined {
+    const last = this.#last.get(name);
+    if (last === undefined || last.limit !== limit) return undefined;
+    return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;
+  }
+
+  async #ask({ name, url }: Peer, wish: ReportWish): Promise<Report | undefined> {
+    const { askEarlier, transport } = this.#context;
+    try {
+      const question = Buffer.from(JSON.stringify(wish));
+      const answer = await transport.request(name, messages.report.kind, question, {
+        timeoutMs: answerMsMax,
+      });
+      return objectIn(answer) as unknown as Report;
+    } catch (error) {
+      if (!(error instanceof PeerRequestError)) throw error;
+      return isOfEarlierRelease(error) ? askEarlier(url, wish) : undefined;
+    }
+  }
+}

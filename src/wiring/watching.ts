@@ -1,0 +1,51 @@
+/** Connects the overview and the events to the parts of a node that they tell of. */
+
+import { askForStatus } from '../cluster/peer-questions.ts';
+import { shownCluster } from '../http/endpoints/cluster.ts';
+import type { Region } from '../multi-leader/regions/region.ts';
+import type { ShownCluster } from '../overview/core/status-answers.ts';
+import { EventLog } from '../overview/event-log.ts';
+import { healthReader } from '../overview/health.ts';
+import { Lookout } from '../overview/lookout.ts';
+import { Reports } from '../overview/reports.ts';
+import { systemClock as clock } from '../runtime/system-clock.ts';
+import { systemRandom as random } from '../runtime/system-random.ts';
+import type { ClusterServices, Services } from '../services/services.ts';
+import type { Watching } from '../services/watching.ts';
+import type { Network } from './network.ts';
+
+export interface WatchedServices extends Services {
+  readonly cluster: ClusterServices;
+  readonly region: Region;
+}
+
+export function watch(
+  services: WatchedServices,
+  { inbox, peerHeaders, transport, trust }: Network,
+): Watching {
+  const { cluster, node, region } = services;
+  const events = new EventLog({ self: node.name, clock, random });
+  const { look, lookClosely } = new Lookout({ ...services, events, transport });
+  cluster.onLeaderChange(look);
+  inbox.onGone(look);
+  // The region also calls after each round of its questions, so slow changes are noticed without a further timer.
+  region.onChange(look);
+  const health = healthReader({ clock, services, transport });
+  const { overview } = new Reports({
+    ...{ clock, inbox, node, region, transport },
+    own: async ({ events: count = 0, limit }) => {
+      lookClosely();
+      return {
+        health: await health(),
+        cluster: shownCluster(services, cluster, limit) as ShownCluster,
+        ...(count > 0 && { events: events.after(undefined).slice(-count) }),
+      };
+    },
+    askEarlier: async (url, { limit }) => {
+      const target = limit === undefined ? '/_cluster' : `/_cluster?limit=${limit}`;
+      const status = await askForStatus({ url, target }, peerHeaders({ method: 'GET', target }), trust);
+      return status && { cluster: status as ShownCluster };
+    },
+  });
+  return { overview, events, look: lookClosely };
+}
