@@ -50,6 +50,7 @@ import { systemRandom } from './runtime/system-random.ts';
 import type { Strategies } from './services/strategy.ts';
 import { NodeSessions } from './sessions/sessions.ts';
 import { SingleLeader } from './single-leader/single-leader.ts';
+import { NodeTraces } from './traces/traces.ts';
 import { checkNodeVersion } from './version.ts';
 import { createNodeAccess, createUserDatabases, requireWriter } from './wiring/access.ts';
 import { clusterRules } from './wiring/cluster.ts';
@@ -125,21 +126,16 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   const functions = parts.add(new NodeFunctions());
   const databases = parts.add(createDatabases({ ...ports, store }, functions));
   const stage = await openStage(store, { hasPeers: addresses.peers().length > 0 });
-  const base = {
-    ...ports,
-    ...network,
-    store,
-    stage,
-    functions,
-    databases,
-    clusterUuid: identity.clusterUuid,
-  };
+  const { clusterUuid } = identity;
+  const base = { ...ports, ...network, store, stage, functions, databases, clusterUuid };
   const peers = () => addresses.peers();
   const peerNames = () => peers().map((peer) => peer.name);
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
 
   // The three ways of a write: the cluster's log, the region's log, a quorum.
-  const ofLogs = { ...base, followerWrites, requireWriter, groups: new NodeGroups(transport, inbox) };
+  const traces: NodeTraces = parts.add(new NodeTraces({ ...base, members: () => members() }));
+  const groups = new NodeGroups(transport, inbox);
+  const ofLogs = { ...base, followerWrites, requireWriter, groups, watchPersist: traces.watchPersist };
   const ofCluster = { ...ofLogs, ...clusterRules(settings, network), diskUuid: store.identity };
   const clusterLog = parts.add(new ReplicatedLog('cluster', ofLogs));
   const cluster = new Cluster(clusterLog, ofCluster);
@@ -251,7 +247,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
-      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness, userDatabases },
+      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness, userDatabases, traces },
     },
   );
 

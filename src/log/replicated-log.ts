@@ -43,7 +43,7 @@ const logs = {
   },
 };
 
-type OfNode = 'self' | 'store' | 'clock' | 'random' | 'log' | 'settings';
+type OfNode = 'self' | 'store' | 'clock' | 'random' | 'log' | 'settings' | 'watchPersist';
 
 /** The parts of a node that both of its logs work with. */
 export interface LogContext

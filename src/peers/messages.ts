@@ -93,4 +93,6 @@ export const messages = {
 
   /** A question for the status and the health of a node, for the overview. */
   report: { kind: 110, form: 'request', by: 'overview/reports.ts' },
+  /** A node asks another one to record the steps of a document, and later for that record. */
+  trace: { kind: 111, form: 'request', by: 'traces/traces.ts' },
 } as const satisfies Record<string, Message>;

@@ -15,7 +15,7 @@ import type { Sessions } from './sessions.ts';
 import type { Strategies } from './strategy.ts';
 import type { TlsServices } from './tls-services.ts';
 import type { UserDatabaseServices } from './user-databases.ts';
-import type { Watching } from './watching.ts';
+import type { Traces, Watching } from './watching.ts';
 import type { Wholeness } from './wholeness.ts';
 
 /** The sender of a request, after authentication. */
@@ -470,6 +470,7 @@ export interface Services {
   readonly owners?: OwnersService;
   readonly region?: RegionServices;
   readonly wholeness?: Wholeness;
+  readonly traces?: Traces;
   readonly watching?: Watching;
   readonly node: {
     readonly name: string;

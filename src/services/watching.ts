@@ -1,7 +1,8 @@
-/** What operators see of a running cluster; src/overview implements it. */
+/** What operators see of a running cluster; src/overview and src/traces implement it. */
 
 import type { ClusterEvent } from '../overview/core/events.ts';
 import type { Overview } from '../overview/core/overview.ts';
+import type { Step, Subject, Trace } from '../traces/core/trace.ts';
 
 export interface ReportWish {
   /** The most databases whose ack policies each node lists. Undefined: all. */
@@ -15,6 +16,15 @@ export interface ClusterEvents {
   after(id: string | undefined): readonly ClusterEvent[];
   /** The returned function stops the calls. */
   onEvent(listener: () => void): () => void;
+}
+
+export interface Traces {
+  /** Resolves with the id of a new trace, once all nodes that answer watch the document. */
+  begin(subject: Subject): Promise<string>;
+  /** Adds a step of the traced request at the present time. */
+  note(id: string, step: Step): void;
+  /** Undefined: the node that began the trace has forgotten it, or does not answer. */
+  read(id: string): Promise<Trace | undefined>;
 }
 
 export interface Watching {

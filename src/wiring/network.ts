@@ -14,6 +14,7 @@ import {
 import { isWildcard, schemeOf, shownHost } from '../http/listening.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { createPeerTransport, noPeers, type PeerTransport } from '../peers/peer-transport.ts';
+import { tapHandlers, tapTransport, type Wiretap } from '../peers/wiretap.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import { systemClock } from '../runtime/system-clock.ts';
@@ -26,6 +27,7 @@ export interface Network {
   readonly addresses: Addresses;
   readonly transport: PeerTransport;
   readonly inbox: Inbox;
+  readonly wiretap: Wiretap;
   readonly trust: Trust;
   /** Undefined: this node takes no peers. */
   readonly peerSecret: string | undefined;
@@ -51,8 +53,17 @@ export async function openNetwork(
       ? {}
       : { [peerProofHeader]: provePeer(peerSecret, name, request, systemClock.now()) };
   const addresses = await openAddresses(settings, identity, { peerHeaders, trust });
-  const means = { addresses, trust, peerSecret, peerHeaders, inbox: new Inbox(name), refusals: new Map() };
-  return { ...means, transport: createTransport(settings, identity, means, log) };
+  const wiretap = { listener: undefined };
+  const means = {
+    addresses,
+    wiretap,
+    trust,
+    peerSecret,
+    peerHeaders,
+    inbox: new Inbox(name),
+    refusals: new Map(),
+  };
+  return { ...means, transport: tapTransport(wiretap, createTransport(settings, identity, means, log)) };
 }
 
 export function tellOfOpenPeers(peers: readonly Peer[], log: Log): void {
@@ -108,7 +119,7 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecret: secret, refusals, trust }: Omit<Network, 'transport'>,
+  { addresses, inbox, peerSecret: secret, refusals, trust, wiretap }: Omit<Network, 'transport'>,
   log: Log,
 ): PeerTransport {
   if (secret === undefined) return noPeers;
@@ -137,8 +148,7 @@ function createTransport(
       if (state.kind === 'down' && state.isGone === true) inbox.tellGone(peer);
     },
     limits: { frameBytesMax: frameBytesMaxOf(limits) },
-    onMessage: inbox.onMessage,
-    onRequest: inbox.onRequest,
+    ...tapHandlers(wiretap, inbox),
     onDefect: (error) => log.error({ err: error }, 'a defect in a message to or from a peer'),
   });
 }

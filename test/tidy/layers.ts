@@ -24,10 +24,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   replication: [],
   'leaderless/core': ['document', 'replication'],
   'overview/core': ['replication'],
+  'traces/core': [],
   runtime: ['document'],
   store: [],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store'],
-  services: ['replication', 'leaderless/core', 'overview/core', 'store', 'database'],
+  services: ['replication', 'leaderless/core', 'overview/core', 'traces/core', 'store', 'database'],
   access: ['runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
   peers: ['runtime'],
@@ -239,6 +240,20 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
   overview: ['overview/core', 'runtime', 'store', 'services', 'peers'],
+  traces: [
+    'traces/core',
+    'runtime',
+    'store',
+    'database',
+    'services',
+    'peers',
+    'log/group/raft',
+    'log/group',
+    'log/catalog',
+    'log/writes',
+    'leaderless',
+    'multi-leader/stream',
+  ],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
 };
 
@@ -251,6 +266,7 @@ export const pureFolders: readonly string[] = [
   'multi-leader/core',
   'leaderless/core',
   'overview/core',
+  'traces/core',
 ];
 
 /** Runs in browsers too: no Node modules. */

@@ -1,5 +1,6 @@
-/** `/_cluster/overview` and `/_cluster/events`. */
+/** `/_cluster/overview`, `/_cluster/events` and `/_cluster/traces`. */
 
+import { failure } from '../../errors.ts';
 import type { Watching } from '../../services/watching.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
@@ -13,6 +14,16 @@ export async function showOverview(exchange: Exchange, watching: Watching): Prom
   const { query } = exchange;
   const wish = { limit: count(query, 'limit'), events: count(query, 'events') };
   sendJson(exchange, 200, await watching.overview(wish));
+}
+
+export async function showTrace(exchange: Exchange): Promise<void> {
+  const trace = await exchange.services.traces?.read(exchange.segments[2] ?? '');
+  if (trace === undefined)
+    throw failure(
+      'not_found',
+      'No node in reach has begun this trace. A node keeps its last 100 for a minute.',
+    );
+  sendJson(exchange, 200, trace);
 }
 
 export async function streamEvents(exchange: Exchange, { events, look }: Watching): Promise<void> {

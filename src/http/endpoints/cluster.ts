@@ -12,7 +12,7 @@ import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { count, flag } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
 import { changeNodes, removeNode, rounded, showNodes, shownMember, urlOf } from './cluster-nodes.ts';
-import { showOverview, streamEvents } from './cluster-watching.ts';
+import { showOverview, showTrace, streamEvents } from './cluster-watching.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;
@@ -27,6 +27,7 @@ export function showCluster(exchange: Exchange): void | Promise<void> {
   if (segments[1] === 'nodes') return showNodes(exchange, cluster);
   if (watching && rest === 'overview') return showOverview(exchange, watching);
   if (watching && rest === 'events') return streamEvents(exchange, watching);
+  if (segments[1] === 'traces' && segments.length === 3) return showTrace(exchange);
   if (segments.length > 1) throw failure('not_found', 'missing');
   sendJson(exchange, 200, shownCluster(services, cluster, count(query, 'limit')));
 }

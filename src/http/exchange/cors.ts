@@ -8,7 +8,7 @@ const exposedHeaders =
   'Content-Type, Content-Length, Accept-Ranges, ETag, Location, Retry-After, X-Couch-Request-ID, Tercet-Missing-Index';
 /** Headers that only a cluster sends. */
 const exposedByCluster =
-  'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Write';
+  'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Trace, Tercet-Write';
 
 /** Headers for an answer to another origin. Undefined: the request needs none. */
 export function corsHeaders(exchange: Exchange): readonly string[] | undefined {
@@ -79,6 +79,7 @@ export const defaultCorsSettings: CorsSettings = {
     'range',
     'referer',
     'tercet-after',
+    'tercet-trace',
     'x-requested-with',
   ],
   methods: ['GET', 'PUT', 'POST', 'HEAD', 'DELETE', 'COPY'],

@@ -129,6 +129,13 @@ export interface ExchangeWays {
   readonly takeOver?: (() => { readonly socket: Socket; readonly head: Buffer }) | undefined;
 }
 
+/** Notes the steps of a traced write that go over HTTP; see request/tracing.ts. */
+interface RequestTrace {
+  pass(way: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string): void;
+  /** Returns the headers to send. */
+  answer(status: number, headers: readonly string[]): readonly string[];
+}
+
 export class Exchange {
   /** By the monotonic clock. */
   readonly startedAtMs = performance.now();
@@ -151,6 +158,7 @@ export class Exchange {
   heldBody: Buffer | undefined;
   /** Attachments of the body that went to the disk while it arrived. */
   contents: LargeContents | undefined;
+  trace: RequestTrace | undefined;
   #abort: AbortController | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */

@@ -118,6 +118,7 @@ export function createForwarder(trust: Trust = systemTrust): Forwarder {
   return {
     forward: (exchange, to, patience) => {
       exchange.endWithClient();
+      exchange.trace?.pass('sent', 'forward', to.name);
       const isTls = to.url.startsWith('https:');
       const outgoing = open(
         exchange,
@@ -246,6 +247,7 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
   const notTaken = (error: TercetError): Forwarded => ({ kind: 'not_taken', isRepeatable, error });
   const answered = new Promise<Forwarded>((resolve, reject) => {
     outgoing.once('response', (reply) => {
+      exchange.trace?.pass('arrived', 'reply', to.name);
       if (isNotTaken(reply)) {
         reply.resume();
         resolve(notTaken(failure('not_leader', `${to.name} does not lead any more.`)));

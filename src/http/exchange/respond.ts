@@ -39,6 +39,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
   if (answerMark !== undefined) all = [...all, ...answerMark.headers()];
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
+  if (exchange.trace !== undefined) all = exchange.trace.answer(told, all);
   const requestId = exchange.header('x-couch-request-id');
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId))
     all = [...all, 'X-Couch-Request-ID', requestId];

@@ -21,6 +21,7 @@ import {
 } from './gate.ts';
 import { answerUnlessReplaced, readsIndex } from './repeated-queries.ts';
 import { accessOf, settle } from './settling.ts';
+import { beginTrace, traceHeader } from './tracing.ts';
 
 type Outcome = void | Promise<void>;
 
@@ -103,7 +104,12 @@ function route(routes: Routes, exchange: Exchange, first: string | undefined): O
     if (methods === undefined || isBelow(routes, exchange, 0)) throw failure('not_found', 'missing');
     return onServer(exchange, methods);
   }
-  const ready = userDatabaseReady(exchange, first);
+  const ready =
+    exchange.request.headers[traceHeader] === undefined
+      ? userDatabaseReady(exchange, first)
+      : beginTrace(exchange, documentTarget(exchange.segments).id).then(() =>
+          userDatabaseReady(exchange, first),
+        );
   return ready === undefined
     ? inDatabase(routes, exchange, first)
     : ready.then(() => inDatabase(routes, exchange, first));

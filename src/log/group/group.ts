@@ -49,7 +49,7 @@ import type {
 } from './raft/events.ts';
 import { statePoint } from './raft/raft.ts';
 import type { CommittedMembership, Removal } from './removal.ts';
-import type { FetchedState } from './replica.ts';
+import type { FetchedState, WatchPersist } from './replica.ts';
 import { type GroupSettings, groupDefaults } from './settings.ts';
 import type { Split } from './split.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -222,6 +222,7 @@ export interface GroupOptions {
   /** The number of the group on this node: see node-groups.ts. Default: the cluster's. */
   readonly number?: number;
   readonly store: Store;
+  readonly watchPersist?: WatchPersist;
   /** In hex. The uuid is made with the disk, so a wiped disk has another one. */
   readonly diskUuid: string;
   /** This node's name. */

@@ -165,6 +165,7 @@ export class GroupHome {
       clock,
       random,
       read: stored.log,
+      watchPersist: this.options.watchPersist,
       send: (to, message) => this.#send(to, message),
       notice: (notice) => this.#notice(notice),
       isApplyAwaited: () => this.reads.isAwaited || this.#isGettingReady(),

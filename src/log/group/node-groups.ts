@@ -70,7 +70,7 @@ interface Addressed {
   readonly said: Uint8Array;
 }
 
-function addressed(kind: number, bytes: Uint8Array): Addressed {
+export function addressed(kind: number, bytes: Uint8Array): Addressed {
   if (kind !== messages.numberedNotice.kind) return { group: clusterGroup, kind, said: bytes };
   const reader = new ByteReader(bytes);
   return { group: reader.u32(), kind: reader.u8(), said: reader.rest() };

@@ -30,6 +30,9 @@ import type { StateMachine } from './state-machine.ts';
 /** The log of a group that this node belongs to, as it was read from the disk. */
 export type WrittenLog = ReadLog & { readonly durable: NonNullable<ReadLog['durable']> };
 
+/** Sees a batch on its way to the disk, and returns the function to call in place of `settled`. */
+export type WatchPersist = (group: number, writes: readonly GroupWrite[], settled: Settled) => Settled;
+
 export interface ReplicaOptions {
   /** See {@link GroupOptions.number}. */
   readonly group: number;
@@ -41,6 +44,7 @@ export interface ReplicaOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly read: WrittenLog;
+  readonly watchPersist?: WatchPersist | undefined;
   readonly send: (to: NodeId, message: RaftMessage) => void;
   readonly notice: (notice: RaftNotice) => void;
   /** Whether a caller waits for entries to be applied. */
@@ -96,7 +100,8 @@ export class GroupReplica {
         send: options.send,
         notice: options.notice,
         diskSilentMs: () => silentMsOf(options.store.health()),
-        persist: (writes, settled) => this.#log.persist(writes, settled),
+        persist: (writes, settled) =>
+          this.#log.persist(writes, options.watchPersist?.(options.group, writes, settled) ?? settled),
         apply: (entries, settled) => this.#apply(entries, settled),
         failed: (error) => {
           this.#isOver = true;

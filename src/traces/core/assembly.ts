@@ -1,0 +1,155 @@
+/**
+ * Joins the records of all nodes into one trace.
+ *
+ *     n1, by its clock    5,000 sent append to n2        ─┐    0 sent
+ *     n2, 70,000 ahead   75,300 arrived append from n1   ─┘  300 arrived
+ *
+ * 1. Every event is a sighting. A message of which one end is missing keeps only the other.
+ * 2. All events of a node move by one amount, so the times between them stay as they were measured.
+ * 3. Steps of other writes to the same document are left out.
+ */
+
+import {
+  type MessageKind,
+  type NodeRecord,
+  type Sighting,
+  type Trace,
+  type TraceEvent,
+  unnamedEdit,
+} from './trace.ts';
+
+type Placed = Sighting & { readonly node: string };
+type StepName = MessageKind | 'request' | 'persisted' | 'applied' | 'answered';
+
+const takings: readonly StepName[] = ['request', 'forward', 'copy'];
+const confirmations: readonly StepName[] = ['persisted', 'accepted', 'stored'];
+
+/** The arrivals and local steps after which a node takes each step. */
+const leadingTo: Readonly<Record<StepName, readonly StepName[]>> = {
+  request: [],
+  forward: ['request', 'reply'],
+  append: takings,
+  insert: [...takings, 'refused', 'insert'],
+  persisted: [...takings, 'append', 'insert'],
+  accepted: ['persisted'],
+  stored: ['insert', 'persisted'],
+  refused: ['insert'],
+  commit: confirmations,
+  applied: [...confirmations, 'commit'],
+  copy: ['persisted', 'applied'],
+  news: ['persisted', 'applied'],
+  reply: ['forward', ...confirmations],
+  answered: ['request', ...confirmations],
+};
+
+/** Undefined without the record of the node that got the request. */
+export function traceOf(all: readonly NodeRecord[]): Trace | undefined {
+  const first = all.find(({ clocks }) => clocks !== undefined);
+  if (first === undefined) return undefined;
+  const clocks = new Map(first.clocks);
+  const records = all.filter(({ node }) => clocks.get(node));
+  const seen = records.flatMap(({ node, sightings }) =>
+    sightings.map((sighting): Placed => ({ ...sighting, node, at: sighting.at - clocks.get(node)!.ahead })),
+  );
+  const { edit, revision } = ownWrite(seen);
+  const own = seen.filter(({ write }) => write === undefined || write === revision || write === edit);
+  const sentOf = pairs(own);
+  const shifts = shiftsFor(sentOf, records.length);
+  const shiftOf = (node: string) => (shifts.get(node) ?? 0) - (shifts.get(first.node) ?? 0);
+  const begin = first.sightings.find(({ kind }) => kind === 'request')?.at ?? 0;
+  const uncertainties = records.map(({ node }) => clocks.get(node)!.uncertainty + Math.abs(shiftOf(node)));
+  const states = new Map(records.map(({ node, state }) => [node, state === 'cut' ? 'part' : 'all'] as const));
+  return {
+    database: first.database,
+    document: first.document,
+    revision: revision ?? null,
+    listening: records.some(({ state }) => state === 'listening'),
+    uncertainty_us: Math.max(...uncertainties),
+    nodes: [...clocks.keys()].toSorted().map((name) => ({ name, recorded: states.get(name) ?? 'nothing' })),
+    events: eventsOf(own, sentOf, ({ at, node }) => at + shiftOf(node) - begin),
+  };
+}
+
+/** Invariant 3. An answer names its revision. When the outcome is unknown, steps count only if no other write was seen. */
+function ownWrite(seen: readonly Placed[]): Partial<Record<'edit' | 'revision', string | undefined>> {
+  const answer = seen.find((step) => step.kind === 'answered');
+  if (answer === undefined || answer.revision !== undefined) return { revision: answer?.revision };
+  const writes = [...new Set(seen.flatMap(({ at, write }) => (at <= answer.at && write) || []))];
+  const only = (some: readonly string[]) => (some.length === 1 ? some[0] : undefined);
+  const isRefused = answer.status >= 400 && answer.status < 500;
+  return {
+    edit: only(writes.filter((write) => write.startsWith(unnamedEdit))),
+    revision: isRefused ? undefined : only(writes.filter((write) => !write.startsWith(unnamedEdit))),
+  };
+}
+
+/** The sending of each arrival. Equal messages between two nodes arrive in the order in which they were sent. */
+function pairs(steps: readonly Placed[]): ReadonlyMap<Placed, Placed> {
+  const onTheWay = new Map<string, Placed[]>();
+  const sentOf = new Map<Placed, Placed>();
+  for (const step of steps.filter(({ kind }) => kind === 'sent')) {
+    const key = JSON.stringify(endsOf(step));
+    onTheWay.set(key, [...(onTheWay.get(key) ?? []), step]);
+  }
+  for (const step of steps.filter(({ kind }) => kind === 'arrived')) {
+    const sent = onTheWay.get(JSON.stringify(endsOf(step)))?.shift();
+    if (sent !== undefined) sentOf.set(step, sent);
+  }
+  return sentOf;
+}
+
+function endsOf(step: Placed): Pick<TraceEvent, 'from' | 'to' | 'message'> {
+  if (!('peer' in step)) return {};
+  const { kind, message, node, peer } = step;
+  return kind === 'arrived' ? { from: peer, to: node, message } : { from: node, to: peer, message };
+}
+
+/** A message that seems to arrive before it was sent shows an error in a clock's offset. The receiver moves by that much (2). */
+function shiftsFor(sentOf: ReadonlyMap<Placed, Placed>, rounds: number): ReadonlyMap<string, number> {
+  const shifts = new Map<string, number>();
+  for (let round = 0; round < rounds; round += 1) {
+    for (const [arrived, sent] of sentOf) {
+      const needed = sent.at + (shifts.get(sent.node) ?? 0) + 1 - arrived.at;
+      if (needed > (shifts.get(arrived.node) ?? 0)) shifts.set(arrived.node, needed);
+    }
+  }
+  return shifts;
+}
+
+function eventsOf(
+  steps: readonly Placed[],
+  sentOf: ReadonlyMap<Placed, Placed>,
+  timeOf: (step: Placed) => number,
+): readonly TraceEvent[] {
+  const ordered = steps.toSorted((left, right) => timeOf(left) - timeOf(right));
+  const ids = new Map<Placed | undefined, number>(ordered.map((step, id) => [step, id]));
+  const arrivals = new Map([...sentOf].map(([arrived, sent]) => [sent, timeOf(arrived)]));
+  return ordered.map((step, id) => {
+    const { kind, node } = step;
+    const sent = ids.get(sentOf.get(step));
+    const cause = kind === 'arrived' ? sent : ids.get(causeOf(step, ordered.slice(0, id)));
+    const status = step.kind === 'answered' && { status: step.status };
+    return {
+      id,
+      at: timeOf(step),
+      node,
+      kind,
+      cause,
+      ...endsOf(step),
+      arrivesAt: arrivals.get(step),
+      sent,
+      ...status,
+    };
+  });
+}
+
+function causeOf(step: Placed, earlier: readonly Placed[]): Placed | undefined {
+  const here = earlier.filter(({ kind, node }) => node === step.node && kind !== 'sent' && kind !== 'lost');
+  const last = (names: readonly StepName[]) => here.findLast((each) => names.includes(nameOf(each)));
+  // A follower that has passed the request on waits for the reply alone, although it stores the write meanwhile.
+  return (step.kind === 'answered' ? last(['reply']) : undefined) ?? last(leadingTo[nameOf(step)]);
+}
+
+function nameOf(step: Placed): StepName {
+  return 'message' in step ? step.message.kind : step.kind;
+}

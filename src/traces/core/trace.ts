@@ -1,0 +1,90 @@
+/** What each node records of a traced write, and the answer of `GET /_cluster/traces/{id}`. Times are microseconds. */
+
+export type MessageKind =
+  /** A node passes the client's request on, and gets the answer for the client. */
+  | 'forward'
+  | 'reply'
+  /** The leader of a log sends the entry, a member confirms it, and the leader tells that it is committed. */
+  | 'append'
+  | 'accepted'
+  | 'commit'
+  /** The coordinator of a leaderless write sends the revision, and a replica answers. */
+  | 'insert'
+  | 'stored'
+  | 'refused'
+  /** The stream between leaders carries the revision, or only its name. */
+  | 'copy'
+  | 'news';
+
+export interface Message {
+  readonly kind: MessageKind;
+  readonly epoch?: number;
+  /** The size of the frame, which may carry other writes too. */
+  readonly bytes?: number;
+}
+
+export type Step =
+  | { readonly kind: 'request' | 'persisted' | 'applied' }
+  | { readonly kind: 'answered'; readonly status: number; readonly revision: string | undefined }
+  | { readonly kind: 'sent' | 'arrived' | 'lost'; readonly peer: string; readonly message: Message };
+
+/** A step by the clock of its node. */
+export type Sighting = Step & {
+  readonly at: number;
+  /**
+   * Which write of the document the step belongs to: a revision, or {@link unnamedEdit} and the digest of an edit that has made
+   * none. Undefined: the traced request itself.
+   */
+  readonly write: string | undefined;
+};
+
+export const unnamedEdit = 'edit ';
+
+export interface Subject {
+  readonly database: string;
+  readonly document: string;
+}
+
+/** How far the clock of a node is ahead of the first node's. */
+export interface ClockOffset {
+  readonly ahead: number;
+  readonly uncertainty: number;
+}
+
+export interface NodeRecord extends Subject {
+  readonly node: string;
+  readonly sightings: readonly Sighting[];
+  /** `cut`: the node stopped early, and steps may be missing. */
+  readonly state: 'listening' | 'ended' | 'cut';
+  /** Only the node that got the request has these, for all nodes. Null: that one did not answer. */
+  readonly clocks: readonly (readonly [node: string, ClockOffset | null])[] | undefined;
+}
+
+/** Members have the names of the laboratory's happenings. */
+export interface TraceEvent {
+  /** The index in the list, which is ordered by time. */
+  readonly id: number;
+  /** Since the request. */
+  readonly at: number;
+  readonly node: string;
+  readonly kind: Step['kind'];
+  /** For an arrival its `sent`. Otherwise the last step at the same node that leads to such a step. */
+  readonly cause?: number | undefined;
+  readonly from?: string;
+  readonly to?: string;
+  readonly message?: Message;
+  /** Absent when the other end has not recorded the message, as `sent` is. */
+  readonly arrivesAt?: number | undefined;
+  readonly sent?: number | undefined;
+  readonly status?: number;
+}
+
+export interface Trace extends Subject {
+  readonly revision: string | null;
+  /** Whether more events may come. */
+  readonly listening: boolean;
+  /** The times of another node may differ by so much from the clock of the node that got the request. */
+  readonly uncertainty_us: number;
+  readonly nodes: readonly { readonly name: string; readonly recorded: 'all' | 'part' | 'nothing' }[];
+  readonly events: readonly TraceEvent[];
+}
