@@ -17,7 +17,9 @@ export default defineConfig({
     target: 'es2022',
     // The wiki loads its editor, which is that large, after the page.
     chunkSizeWarningLimit: 600,
-    rolldownOptions: { input: Object.fromEntries(apps.map((app) => [app, join(root, app, 'index.html')])) },
+    rolldownOptions: {
+      input: Object.fromEntries(['', ...apps].map((app) => [app || 'start', join(root, app, 'index.html')])),
+    },
   },
   plugins: [offlineFiles(apps)],
 });

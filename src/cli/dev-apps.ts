@@ -1,23 +1,30 @@
 /**
- * Serves the example apps of a checkout, and the list of the nodes that they use. The apps run on this port in every
- * start, because a browser keeps their offline data by address. The published package has no apps.
+ * Serves the example apps of a checkout, their start page, and the list of the nodes that they use. The apps run on this port in
+ * every start, because a browser keeps their offline data by address. The published package has no apps.
  */
 
+import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { createServer, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { networkInterfaces } from 'node:os';
 import { extname, join, normalize } from 'node:path';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import { isLoopback } from '../config.ts';
 
 export interface DevApp {
   readonly name: string;
   readonly url: string;
 }
 
-interface AppsOptions {
+export interface AppsOptions {
   /** The folder of the built apps. It need not exist. */
   readonly directory: string;
   readonly port: number;
   readonly nodes: readonly { readonly name: string; readonly url: string }[];
+  /** The link for phones, which the start page shows. */
+  readonly invitation?: string | undefined;
 }
 
 const contentTypes: Readonly<Record<string, string>> = {
@@ -30,38 +37,74 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 
 /** @returns the apps with their addresses; none when they are not built. They are served until the process ends. */
-export async function serveApps({ directory, port, nodes }: AppsOptions): Promise<readonly DevApp[]> {
+export async function serveApps({
+  directory,
+  port,
+  nodes,
+  invitation,
+}: AppsOptions): Promise<readonly DevApp[]> {
   const names = appsIn(directory);
   if (names.length === 0) return [];
-  const nodeList = JSON.stringify(nodes.map(({ name, url }) => ({ name, url })));
   const server = createServer((request, response) => {
-    const { pathname } = new URL(request.url ?? '/', 'http://localhost');
-    if (pathname === '/nodes.json') send(response, '.json', nodeList);
-    else void sendFile(response, directory, pathname);
-  });
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject).listen(port, '127.0.0.1', resolve);
+    // A foreign page can point its own host name to this machine. It must not learn the invitation.
+    const isLocal = isLoopback(request.headers.host?.replace(/:\d+$/, '') ?? '');
+    if (pathOf(request) === '/dev.json' && isLocal) {
+      sendJson(response, { node: nodes[0]?.url, invitation, addresses: networkAddresses() });
+    } else void sendAppFile(response, { directory, nodes });
   });
   // The nodes keep the process running, and the apps end with them.
-  server.unref();
+  await once(server.listen(port, '127.0.0.1').unref(), 'listening');
   return names.map((name) => ({ name, url: `http://127.0.0.1:${port}/${name}/` }));
 }
 
-function appsIn(directory: string): readonly string[] {
+export function appsIn(directory: string): readonly string[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory).filter((name) => existsSync(join(directory, name, 'index.html')));
 }
 
-async function sendFile(response: ServerResponse, directory: string, pathname: string): Promise<void> {
-  const path = normalize(pathname.endsWith('/') ? `${pathname}index.html` : pathname);
+/** The addresses at which other machines may reach this one. */
+export function networkAddresses(): readonly string[] {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return all.filter(({ family, internal }) => family === 'IPv4' && !internal).map(({ address }) => address);
+}
+
+export function pathOf({ url = '/' }: IncomingMessage): string {
+  return url.split('?', 1)[0]!;
+}
+
+export async function sendAppFile(
+  response: ServerResponse,
+  { directory, nodes }: Pick<AppsOptions, 'directory' | 'nodes'>,
+): Promise<void> {
+  const asked = pathOf(response.req);
+  if (asked === '/nodes.json')
+    return sendJson(
+      response,
+      nodes.map(({ name, url }) => ({ name, url })),
+    );
+  // From the root, `..` cannot lead out of the folder.
+  const path = join(directory, normalize(`/${asked.replace(/\/$/, '/index.html').replace(/^[/\\]+/, '')}`));
   try {
-    send(response, extname(path), await readFile(join(directory, path)));
+    const content = await readFile(path);
+    const takesGzip = /\bgzip\s*(,|$)/.test(response.req.headers['accept-encoding'] ?? '');
+    const body = takesGzip ? await promisify(gzip)(content) : content;
+    response
+      .writeHead(200, {
+        'Content-Type': contentTypes[extname(path)] ?? 'application/octet-stream',
+        // The names in assets/ contain a hash of the content.
+        'Cache-Control': asked.startsWith('/assets/') ? 'max-age=31536000, immutable' : 'no-cache',
+        Vary: 'Accept-Encoding',
+        ...(takesGzip && { 'Content-Encoding': 'gzip' }),
+      })
+      .end(body);
   } catch {
-    response.writeHead(404, { 'Content-Type': 'text/plain' }).end('There is no such file.\n');
+    if (appsIn(directory).includes(asked.slice(1))) response.writeHead(302, { Location: `${asked}/` }).end();
+    else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('There is no such file.\n');
   }
 }
 
-function send(response: ServerResponse, extension: string, content: string | Buffer): void {
-  const contentType = contentTypes[extension] ?? 'application/octet-stream';
-  response.writeHead(200, { 'Content-Type': contentType, 'Cache-Control': 'no-cache' }).end(content);
+function sendJson(response: ServerResponse, value: unknown): void {
+  response
+    .writeHead(200, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store' })
+    .end(JSON.stringify(value));
 }

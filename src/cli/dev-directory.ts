@@ -1,11 +1,12 @@
 /**
  * The directory in which `tercet dev` keeps the data of its nodes. A marker file shows that `tercet dev` made it.
- * Starting over deletes only the nodes that this file lists and PouchDB's copy, and nothing that a running node has
- * open.
+ * Starting over deletes only the nodes that this file lists, PouchDB's copy and the key, and nothing that a running
+ * node has open.
  *
  *   .tercet/dev.json           { "createdBy": "tercet dev", "cluster": "…32 hex…", "nodes": ["n1", "n2", "n3"], "run": … }
  *   .tercet/n1/                a node's data directory
  *   .tercet/pouchdb-calendar/  PouchDB's copy
+ *   .tercet/share-key          the key of the invitation for phones
  */
 
 import { randomBytes } from 'node:crypto';
@@ -41,6 +42,7 @@ interface Marker extends Omit<DevDirectory, 'path' | 'run'> {
 export const pouchdbCopy = 'pouchdb-calendar';
 
 const markerName = 'dev.json';
+const keyName = 'share-key';
 const nodePattern = /^n\d$/;
 
 /**
@@ -63,7 +65,8 @@ export function findDevDirectory(directory: string): DevDirectory | undefined {
 
 /** Deletes the data of all nodes. None of them may be running. */
 export function emptyDevDirectory({ path, nodes }: DevDirectory): void {
-  for (const name of [...nodes, pouchdbCopy]) rmSync(join(path, name), { recursive: true, force: true });
+  for (const name of [...nodes, pouchdbCopy, keyName])
+    rmSync(join(path, name), { recursive: true, force: true });
 }
 
 /**
@@ -95,6 +98,16 @@ export function recordRun(directory: DevDirectory, run: DevRun): DevDirectory {
   const recorded = { ...directory, run };
   writeMarker(recorded);
   return recorded;
+}
+
+/** The key stays from start to start, so that invited phones go on syncing. */
+export function sharingKey({ path }: DevDirectory): string {
+  const file = join(path, keyName);
+  const kept = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  if (/^[0-9a-f]{32}$/.test(kept)) return kept;
+  const key = randomBytes(16).toString('hex');
+  writeFileSync(file, key, { mode: 0o600 });
+  return key;
 }
 
 function writeMarker({ path, cluster, nodes, run }: DevDirectory): void {

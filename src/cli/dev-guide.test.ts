@@ -38,6 +38,19 @@ test('the apps are named with their addresses, where there are any', () => {
   expect(guideText({ ...guide, apps: [] })).not.toContain('Apps');
 });
 
+test('the start page and the link for phones are among the last lines', () => {
+  const invitation = 'http://phone.test:5994/join/0a';
+  expect(
+    guideText({ ...guide, invitation })
+      .split('\n')
+      .slice(-6, -3),
+  ).toEqual([
+    'Start here:  http://127.0.0.1:5993/',
+    `On a phone:  ${invitation}`,
+    'Console:     http://127.0.0.1:5984/_console/',
+  ]);
+});
+
 test('there are eight things to try, and none breaks a shell', () => {
   const things = thingsToTry(guide);
   expect(things).toHaveLength(8);

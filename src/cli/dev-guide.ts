@@ -22,6 +22,8 @@ export interface Guide {
   readonly databases: readonly string[];
   /** The example apps that this machine serves. */
   readonly apps: readonly { readonly name: string; readonly url: string }[];
+  /** The link for phones, if the apps are shared. */
+  readonly invitation?: string | undefined;
   /** The path of PouchDB's package; undefined when it is not installed. */
   readonly pouchdb: string | undefined;
   /** A directory for PouchDB's copy. */
@@ -200,6 +202,7 @@ export function guideText(guide: Guide): string {
     ...(guide.apps.length === 0 ? [] : [appsText(guide)]),
     `${counted.get(things.length) ?? things.length} things to try, in another terminal:\n`,
     ...things,
+    pagesText(guide),
     'Ctrl-C stops all nodes; the next start finds their data, "--fresh" starts over.',
   ].join('\n');
 }
@@ -207,6 +210,16 @@ export function guideText(guide: Guide): string {
 function appsText({ apps, nodes }: Guide): string {
   const title = `Apps to open in a browser (with ?node=${nodes.at(-1)!.name} at that node):\n\n`;
   return title + table(apps.map(({ name, url }) => [`   ${name}`, url]));
+}
+
+/** These lines come last, so that they stay on the screen. */
+function pagesText({ apps: [app], nodes, invitation }: Guide): string {
+  return table([
+    ...(app ? [['Start here:', new URL('..', app.url).href]] : []),
+    ...(invitation ? [['On a phone:', invitation]] : []),
+    ['Console:', `${nodes[0]!.url}/_console/`],
+    ['Laboratory:', `${nodes[0]!.url}/_console/#lab`],
+  ]);
 }
 
 function table(rows: readonly (readonly string[])[]): string {

@@ -10,7 +10,7 @@ import { createRequire } from 'node:module';
 import { delimiter, dirname, join } from 'node:path';
 import { OptionsError } from '../config.ts';
 import { plainLine } from '../runtime/pino-log.ts';
-import { type DevApp, serveApps } from './dev-apps.ts';
+import { serveApps } from './dev-apps.ts';
 import {
   type DevDirectory,
   emptyDevDirectory,
@@ -18,8 +18,9 @@ import {
   pouchdbCopy,
   prepareDevDirectory,
   recordRun,
+  sharingKey,
 } from './dev-directory.ts';
-import { guideText, shellWord } from './dev-guide.ts';
+import { type Guide, guideText, shellWord } from './dev-guide.ts';
 import { type DevNode, startDevNode } from './dev-nodes.ts';
 import {
   documentCount,
@@ -33,6 +34,7 @@ import {
   sampleCarts,
   yearsOf,
 } from './dev-samples.ts';
+import { checkSharing, shareApps } from './dev-sharing.ts';
 import { stopStrays } from './dev-strays.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { choosePorts, type PortChoice } from './free-ports.ts';
@@ -44,6 +46,7 @@ const devFlags = {
   nodes: { value: 'COUNT', help: 'How many nodes, 1 to 9 (default 3).' },
   data: { value: 'DIR', help: 'Where the nodes keep their data (default .tercet).' },
   port: { value: 'PORT', help: 'First port; taken ones are skipped (default 5984). 0 takes any.' },
+  share: { value: 'ADDRESS', help: 'Let invited phones open the apps at this address of this machine.' },
 } as const satisfies FlagTable;
 
 const story = `Runs a cluster on this machine to try things with: real processes, real data directories, everybody is admin. The
@@ -74,6 +77,7 @@ interface DevOptions {
   readonly count: number;
   readonly directory: string;
   readonly port: number;
+  readonly share: string | undefined;
 }
 
 /** @returns the exit code, after all nodes have stopped @throws OptionsError */
@@ -88,7 +92,9 @@ export async function dev(argv: readonly string[]): Promise<number> {
     count: wholeNumber('nodes', read.values.get('nodes')?.[0] ?? '3', { min: 1, max: 9 }),
     directory: read.values.get('data')?.[0] ?? '.tercet',
     port: wholeNumber('port', read.values.get('port')?.[0] ?? '5984', { min: 0, max: 65_535 }),
+    share: read.values.get('share')?.[0],
   };
+  if (options.share !== undefined) checkSharing({ address: options.share, directory: builtFile('examples') });
   const progress = progressOn(process.stdout, () => performance.now());
   const started: Promise<DevNode>[] = [];
   const stopping = new Promise<'stop'>((resolve) => onStopRequest(() => resolve('stop')));
@@ -141,14 +147,14 @@ async function run(options: DevOptions, started: Promise<DevNode>[], progress: P
   const leader = await prepareLedger(nodes[0]!.url);
   if (leader !== undefined) await prepareCarts(nodes[0]!.url, nodes.length);
   const databases = [...filled, ledgerText(leader), ...cartsText(leader, nodes.length)];
-  const apps = await startApps(options.port, nodes);
+  const pages = await startApps(options, nodes, directory);
   progress.print(`\nTercet is running.\n`);
   progress.print(
     guideText({
       nodes,
       leader,
       databases,
-      apps,
+      ...pages,
       pouchdb: resolveFrom('pouchdb'),
       pouchdbData: join(directory.path, pouchdbCopy),
       executable: nodeProgram(),
@@ -157,9 +163,16 @@ async function run(options: DevOptions, started: Promise<DevNode>[], progress: P
   );
 }
 
-async function startApps(firstPort: number, nodes: readonly DevNode[]): Promise<readonly DevApp[]> {
-  const { ports } = await choosePorts(firstPort === 0 ? 0 : firstPort + appsPortDistance, 1);
-  return serveApps({ directory: builtFile('examples'), port: ports[0]!, nodes });
+async function startApps(
+  { port, share }: DevOptions,
+  nodes: readonly DevNode[],
+  data: DevDirectory,
+): Promise<Pick<Guide, 'apps' | 'invitation'>> {
+  const { ports } = await choosePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
+  const served = { directory: builtFile('examples'), nodes };
+  const invitation =
+    share && (await shareApps({ ...served, port: ports[1]!, address: share, key: sharingKey(data) }));
+  return { apps: await serveApps({ ...served, port: ports[0]!, invitation }), invitation };
 }
 
 function ledgerText(leader: string | undefined): string {
@@ -281,7 +294,7 @@ function readable(line: string, name: string): string {
 async function fillAndEqualise(nodes: readonly DevNode[], progress: Progress): Promise<string[]> {
   const events = readCalendar(builtFile('sample', 'calendar.ndjson.gz'), new Date().getFullYear());
   const first = nodes[0]!;
-  for (const [database, resolver] of Object.entries({ calendar: 'merge', notes: 'merge', wiki: 'text' })) {
+  for (const [database, resolver] of Object.entries({ calendar: 'merge', notes: 'text', wiki: 'text' })) {
     await ensureDatabase(`${first.url}/${database}`, `strategy=multi-leader&resolver=${resolver}`);
   }
   await loadWiki(`${first.url}/wiki`);

@@ -12,6 +12,8 @@ export function launchChromium(): Promise<Browser> {
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-sync',
+      // A page of this host is no secure context, like one that a phone gets from the local network.
+      '--host-resolver-rules=MAP phone.test 127.0.0.1',
     ],
   });
 }
