@@ -11,6 +11,11 @@ test('digests what the node digests to the same', () => {
   );
 });
 
+test('digests the bytes behind the first ones, too', () => {
+  const [bytes, behind] = [Uint8Array.of(1, 2, 3), new Uint8Array(70_000).fill(7)];
+  expect(digest128(bytes, behind)).toBe(nativeDigest(bytes, behind));
+});
+
 test.each([0, 1, 55, 56, 63, 64, 65, 119, 120, 128, 100_000])(
   'pads %i bytes as the standard says',
   (length) => {

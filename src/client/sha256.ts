@@ -13,14 +13,13 @@ const blockBytes = 64;
 const lengthBytes = 8;
 
 /** SHA-256 cut to 128 bits, as 32 lowercase hex digits. Nodes use the same digest. */
-export const digest128: Digest = (bytes) =>
-  sha256Words(bytes)
+export const digest128: Digest = (bytes, behind) =>
+  sha256Words(withPadding(bytes, behind))
     .slice(0, 4)
     .map((word) => (word >>> 0).toString(16).padStart(8, '0'))
     .join('');
 
-function sha256Words(bytes: Uint8Array): number[] {
-  const padded = withPadding(bytes);
+function sha256Words(padded: DataView): number[] {
   const schedule = new Int32Array(64);
   let state = initialState;
   for (let start = 0; start < padded.byteLength; start += blockBytes) {
@@ -31,13 +30,15 @@ function sha256Words(bytes: Uint8Array): number[] {
 }
 
 /** A one bit, zeros, and the length in bits, up to whole blocks (§5.1.1). */
-function withPadding(bytes: Uint8Array): DataView {
-  const blocks = Math.ceil((bytes.length + 1 + lengthBytes) / blockBytes);
+function withPadding(bytes: Uint8Array, behind: Uint8Array | undefined): DataView {
+  const length = bytes.length + (behind?.length ?? 0);
+  const blocks = Math.ceil((length + 1 + lengthBytes) / blockBytes);
   const padded = new Uint8Array(blocks * blockBytes);
   padded.set(bytes);
-  padded[bytes.length] = 0x80;
+  if (behind !== undefined) padded.set(behind, bytes.length);
+  padded[length] = 0x80;
   const view = new DataView(padded.buffer);
-  view.setBigUint64(padded.length - lengthBytes, BigInt(bytes.length) * 8n);
+  view.setBigUint64(padded.length - lengthBytes, BigInt(length) * 8n);
   return view;
 }
 
