@@ -12,10 +12,14 @@ const wallMsAtStart = 1_700_000_000_000;
 
 export class SimulatedClock implements Clock {
   readonly #world: World;
-  readonly #rate: number;
+  readonly #node: string;
+  #rate: number;
+  /** Keeps monotonic time steady when the rate changes. */
+  #offsetMs = 0;
   #jumpedMs = 0;
 
-  constructor(world: World, rate: number) {
+  constructor(world: World, rate: number, node = '') {
+    this.#node = node;
     this.#world = world;
     this.#rate = rate;
   }
@@ -25,12 +29,20 @@ export class SimulatedClock implements Clock {
   }
 
   monotonic(): number {
-    return (this.#world.now() * this.#rate) / 1_000;
+    return this.#offsetMs + (this.#world.now() * this.#rate) / 1_000;
   }
 
   after(delayMs: number, callback: () => void): () => void {
+    const { observer } = this.#world;
+    const observed = delayMs > 0 ? observer?.timer(this.#node, callback) : observer?.carry(callback);
     // The delay is never 0: a timer that is a rounding error early would be set again and again, and time would stand still.
-    return this.#world.after(Math.max(1, Math.ceil((delayMs * 1_000) / this.#rate)), callback);
+    return this.#world.after(Math.max(1, Math.ceil((delayMs * 1_000) / this.#rate)), observed ?? callback);
+  }
+
+  /** Timers that are set already keep their time. */
+  setRate(rate: number): void {
+    this.#offsetMs += (this.#world.now() * (this.#rate - rate)) / 1_000;
+    this.#rate = rate;
   }
 
   /** Moves the wall time forth or back. */

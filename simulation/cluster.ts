@@ -95,7 +95,7 @@ export class Cluster {
           node: name,
           ...(options.canary.waitsForDisk === true && { silenceMsMax: Number.POSITIVE_INFINITY }),
         }),
-        clock: new SimulatedClock(world, 1 + drift / 1_000_000),
+        clock: new SimulatedClock(world, 1 + drift / 1_000_000, name),
         settings: options.settings,
         canary: options.canary,
         observer: this.#observer(),
@@ -269,7 +269,10 @@ export class Cluster {
     for (const node of this.nodes.filter((other) => other.name !== name)) {
       const delay = microsecondsOf(this.#closures.next() * closureMsMax);
       if (!this.#closures.chance(0.7) || !this.network.areConnected(name, node.name)) continue;
-      this.#world.after(delay, () => node.request(() => ({ kind: 'gone', node: id })));
+      this.#world.after(
+        delay,
+        this.#world.carry(() => node.request(() => ({ kind: 'gone', node: id }))),
+      );
     }
   }
 

@@ -68,6 +68,7 @@ export class SimulatedDisk {
   #begunAt = 0;
   #isStuck = false;
   #isGivenUp = false;
+  #untold: (() => void)[] | undefined;
 
   constructor(options: SimulatedDiskOptions) {
     this.#options = options;
@@ -86,16 +87,31 @@ export class SimulatedDisk {
   /** Calls `settled` in a later event, unless the node crashes before. */
   commit(operations: readonly Operation[], settled: (outcome: CommitOutcome) => void): void {
     const life = this.#life;
+    const { node, world } = this.#options;
+    const tell = world.observer?.persisting(node, settled) ?? settled;
     const commit = {
       operations,
       settled: (outcome: CommitOutcome) => {
-        if (life === this.#life) settled(outcome);
+        if (life !== this.#life) return;
+        if (this.#untold === undefined) tell(outcome);
+        else this.#untold.push(() => tell(outcome));
       },
     };
     if (this.#isGivenUp)
       return void this.#options.world.after(1, () => commit.settled(refused('disk_failure')));
     this.#waiting.push(commit);
     if (this.#onItsWay.length === 0) this.#syncNext();
+  }
+
+  /** The disk goes on writing, but its process is paused and learns the outcomes only after {@link release}. */
+  hold(): void {
+    this.#untold ??= [];
+  }
+
+  release(): void {
+    const untold = this.#untold ?? [];
+    this.#untold = undefined;
+    for (const tell of untold) tell();
   }
 
   /** Whether no write is under way or waiting. */
@@ -116,6 +132,7 @@ export class SimulatedDisk {
   /** The power fails: all writes that are not durable are lost, except that a part of the group under way may survive. */
   crash(): void {
     this.#life += 1;
+    this.#untold = undefined;
     const made = this.#random.between(0, this.#onItsWay.length);
     if (!this.#condition.isFull) this.#apply(this.#onItsWay.slice(0, made));
     this.#onItsWay = [];

@@ -54,15 +54,31 @@ export interface NetworkOptions<Message> {
   readonly deliver: (from: string, to: string, message: Message) => void;
 }
 
+export interface Flight<Message> {
+  readonly from: string;
+  readonly to: string;
+  readonly message: Message;
+  readonly arrivesAt: number;
+}
+
+/** Called at the end of a flight. It has to call `deliver`, which is undefined if the message was lost. */
+export type Landing = (deliver: (() => void) | undefined) => void;
+
 export class Network<Message> {
   readonly #options: NetworkOptions<Message>;
   readonly #random: SeededRandom;
   readonly #links = new Map<string, Link>();
+  #see: ((flight: Flight<Message>) => Landing) | undefined;
 
   constructor(options: NetworkOptions<Message>) {
     this.#options = options;
     this.#random = options.world.random.fork('network');
     this.#eachLink((link, key) => this.#links.set(key, link));
+  }
+
+  /** Tells each message when it is sent. */
+  observe(see: (flight: Flight<Message>) => Landing): void {
+    this.#see = see;
   }
 
   send(from: string, to: string, message: Message): void {
@@ -72,9 +88,13 @@ export class Network<Message> {
     const copies = this.#random.chance(condition.duplication) ? 2 : 1;
     for (let copy = 0; copy < copies; copy += 1) {
       const arrival = this.#arrivalOf(link, copy > 0);
-      if (link.isCut || isLost) continue;
+      const land = this.#see?.({ from, to, message, arrivesAt: arrival });
+      const isDropped = link.isCut || isLost;
+      if (isDropped && land === undefined) continue;
       this.#options.world.after(arrival - this.#options.world.now(), () => {
-        if (!link.isCut) this.#options.deliver(from, to, message);
+        if (isDropped || link.isCut) land?.(undefined);
+        else if (land === undefined) this.#options.deliver(from, to, message);
+        else land(() => this.#options.deliver(from, to, message));
       });
     }
   }

@@ -59,6 +59,7 @@ import type {
 } from './requests.ts';
 import { TransactionDesk } from './transaction-desk.ts';
 import { TransferDesk } from './transfer-desk.ts';
+import type { World } from './world.ts';
 import { WriteDesk, type WriteDeskPorts } from './write-desk.ts';
 
 export interface ReplicaSettings {
@@ -72,6 +73,7 @@ export interface ReplicaSettings {
 export interface ReplicaPorts {
   readonly clock: Clock;
   readonly random: Random;
+  readonly carry: World['carry'];
   readonly send: (to: string, message: NodeMessage) => void;
   readonly commit: CommitOperations;
   readonly diskSilentMs: () => number;
@@ -99,6 +101,8 @@ const recoveredAck: AckRule = {
   timeoutTicks: 1,
 };
 
+const atOnce = (work: () => void): void => work();
+
 type RaftDriver = Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>;
 
 export class Replica {
@@ -114,6 +118,8 @@ export class Replica {
   readonly #transfers: TransferDesk;
   /** Callbacks for recovered writes, called once when they are committed. */
   readonly #recovering = new Map<number, () => void>();
+  /** The driver may put work for the disk off. These run it with the cause of the last step that asked for it. */
+  readonly #asked = { persist: atOnce, apply: atOnce };
   #nextId = 1;
   #truncatedThrough = 0;
   /** The commit index when the node last took its present role. */
@@ -138,8 +144,8 @@ export class Replica {
         random: ports.random,
         diskSilentMs: ports.diskSilentMs,
         send: (to, message) => ports.send(to, { kind: 'raft', message }),
-        persist: (writes, settled) => this.#persist(writes, settled),
-        apply: (entries, settled) => this.#apply(entries, settled),
+        persist: (writes, settled) => this.#asked.persist(() => this.#persist(writes, settled)),
+        apply: (entries, settled) => this.#asked.apply(() => this.#apply(entries, settled)),
         notice: (notice) => this.#notice(notice),
         failed: ports.failed,
       },
@@ -193,6 +199,11 @@ export class Replica {
 
   checkInvariants(): void {
     this.#core.checkInvariants();
+  }
+
+  /** The state of the core, and the entries that left its log and wait for the leader. */
+  inside(): { readonly raft: Readonly<Raft>; readonly recovered: readonly Entry[] } {
+    return { raft: this.#raft, recovered: this.#transfers.recovered() };
   }
 
   term(): number {
@@ -260,6 +271,8 @@ export class Replica {
   #watched(core: Core<RaftEvent, RaftEffect>): Core<RaftEvent, RaftEffect> {
     const see = (effect: RaftEffect) => {
       if (effect.kind === 'apply') this.#start.ports.seeApplied(effect.entries);
+      if (effect.kind === 'apply' || effect.kind === 'persist')
+        this.#asked[effect.kind] = this.#start.ports.carry(atOnce);
     };
     return {
       checkInvariants: () => core.checkInvariants(),

@@ -234,6 +234,11 @@ export class SimulatedNode {
     return { life, clock: this.#clock(life), run: (event) => this.#enter(event, life) };
   }
 
+  /** Undefined: the node is down. */
+  inside(): ReturnType<Replica['inside']> | undefined {
+    return this.#replica?.inside();
+  }
+
   /** The leader that this node knows. */
   knownLeader(): NodeId | undefined {
     return this.#replica?.knownLeader();
@@ -361,7 +366,7 @@ export class SimulatedNode {
     const run = () => {
       if (life !== this.#life || !this.#isUp) return;
       if (this.#isPaused) {
-        this.#backlog.push(run);
+        this.#backlog.push(this.#options.world.carry(run));
         return;
       }
       event();
@@ -384,6 +389,7 @@ export class SimulatedNode {
     return {
       clock: this.#clock(life),
       random: this.#random,
+      carry: (callback) => world.carry(callback),
       send: (to, message) => send(id, to, message),
       commit: (operations, settled) => this.#commit(operations, settled),
       diskSilentMs: () => this.disk.silentMs(),

@@ -96,6 +96,10 @@ export class TransferDesk {
     return raft.commit > Math.max(application.plannedIndex(), raft.log.start.index);
   }
 
+  recovered(): readonly Entry[] {
+    return this.#recovered;
+  }
+
   keepRecovered(entries: readonly Entry[]): void {
     if (this.#ports.dropsRecovered) return;
     const data = entries.filter((entry) => entry.body.kind === 'data');

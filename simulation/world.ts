@@ -15,11 +15,22 @@ import { Trace } from './trace.ts';
 
 const traceLinesMax = 20_000;
 
+export type Callback<Values extends unknown[] = []> = (...values: Values) => void;
+
+/** Follows causes through a world. Each method gets a callback when its work begins, and returns the one to call in its place. */
+export interface Observer {
+  /** The callback continues the present event. */
+  carry<Values extends unknown[]>(callback: Callback<Values>): Callback<Values>;
+  timer(node: string, callback: Callback): Callback;
+  persisting<Outcome>(node: string, callback: Callback<[Outcome]>): Callback<[Outcome]>;
+}
+
 /** The time and the events, which all parts of a world share. */
 interface Timeline {
   readonly queue: EventQueue;
   readonly trace: Trace;
   now: number;
+  observer?: Observer;
 }
 
 export class World {
@@ -38,6 +49,19 @@ export class World {
   /** The same world with other random numbers, for one of several clusters in it. */
   part(name: string): World {
     return new World(this.seed, { random: this.random.fork(name), timeline: this.#timeline });
+  }
+
+  observe(observer: Observer): void {
+    this.#timeline.observer = observer;
+  }
+
+  get observer(): Observer | undefined {
+    return this.#timeline.observer;
+  }
+
+  /** Lets a callback that runs later keep the present cause. */
+  carry<Values extends unknown[]>(callback: Callback<Values>): Callback<Values> {
+    return this.#timeline.observer?.carry(callback) ?? callback;
   }
 
   /** Microseconds since the beginning. */

@@ -1,8 +1,8 @@
 /** The nodes of a simulated leaderless database, its owners, and the network between them. */
 
+import { digest128 } from '../../src/client/sha256.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { placementOf } from '../../src/leaderless/core/placement.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { type Placement, placementOf } from '../../src/leaderless/core/placement.ts';
 import { SimulatedClock } from '../clock.ts';
 import { SimulatedDisk } from '../disk.ts';
 import { Network } from '../network.ts';
@@ -21,6 +21,8 @@ export interface LeaderlessClusterOptions {
   readonly canary: LeaderlessCanary;
   /** Owners are replaced. */
   readonly isReplacing?: boolean;
+  /** By default the seed decides which nodes are owners. */
+  readonly placement?: Placement;
 }
 
 const driftMillionthsMax = 200;
@@ -33,12 +35,13 @@ export class LeaderlessCluster {
   readonly settings: LeaderlessSettings;
   readonly group: Group;
 
-  constructor({ world, nodes, settings, canary, isReplacing = false }: LeaderlessClusterOptions) {
+  constructor({ world, nodes, settings, canary, isReplacing = false, placement }: LeaderlessClusterOptions) {
     this.settings = settings;
     this.oracle = new Oracle(world);
     const names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
     const identity = `seed ${world.seed}`;
-    const { owners, standIns } = placementOf({ database: identity, nodes: names, n: settings.n }, digest128);
+    const { owners, standIns } =
+      placement ?? placementOf({ database: identity, nodes: names, n: settings.n }, digest128);
     this.group = new Group({ members: names, replication: replicationOf(identity, owners, settings) });
     this.oracle.placed(this.group.owners(), names);
     this.network = new Network({
@@ -60,7 +63,7 @@ export class LeaderlessCluster {
         group: this.group,
         peers: [...owners, ...standIns],
         disk: new SimulatedDisk({ world, node: id }),
-        clock: new SimulatedClock(world, rate),
+        clock: new SimulatedClock(world, rate, id),
         send: (from, to, message) => this.network.send(from, to, message),
       });
     });

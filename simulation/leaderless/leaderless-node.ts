@@ -4,6 +4,7 @@
  * compares replicas.
  */
 
+import { digest128 } from '../../src/client/sha256.ts';
 import { commonAncestor, type MergeBase, resolve } from '../../src/document/resolve.ts';
 import { digestOf, type Revision } from '../../src/document/revision.ts';
 import type { RevisionGraph } from '../../src/document/revision-graph.ts';
@@ -15,7 +16,6 @@ import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-se
 import { hindranceOf } from '../../src/leaderless/core/replacing.ts';
 import { Liveness } from '../../src/leaderless/liveness.ts';
 import { ReplicaSets } from '../../src/leaderless/replica-sets.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { OwnerReplacement } from '../../src/services/services.ts';
 import type { Entry } from '../../src/store/store.ts';
@@ -208,7 +208,16 @@ export class LeaderlessNode {
 
   /** Revisions that it keeps for other nodes. */
   hinted(): readonly Revision[] {
-    return this.#desks?.hints.told().map(({ revision }) => revision) ?? [];
+    return this.hints().map(({ revision }) => revision);
+  }
+
+  hints(): readonly ToldRevision[] {
+    return this.#desks?.hints.told() ?? [];
+  }
+
+  /** Runs an event: later if the process is paused, and never if it has ended. */
+  run(event: () => void): void {
+    this.#enter(this.#life, event);
   }
 
   isWhole(): boolean {
@@ -412,7 +421,7 @@ export class LeaderlessNode {
   /** Runs an event of one life of the process. Events of an earlier life are dropped, and those for a paused process wait. */
   #enter(life: number, run: () => void): void {
     if (life !== this.#life || this.#desks === undefined) return;
-    if (this.#isPaused) this.#backlog.push(() => run());
+    if (this.#isPaused) this.#backlog.push(this.#options.world.carry(run));
     else run();
   }
 }

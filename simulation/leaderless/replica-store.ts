@@ -4,6 +4,7 @@
  * replicated revisions are joined unchanged, and graves judge revisions that arrive for dead documents.
  */
 
+import { digest128 } from '../../src/client/sha256.ts';
 import { compareRevisions, type Revision } from '../../src/document/revision.ts';
 import {
   addRevision,
@@ -34,7 +35,6 @@ import {
   Sums,
 } from '../../src/leaderless/core/hash-buckets.ts';
 import type { Tombstone } from '../../src/leaderless/core/tombstones.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
 import type { Operation } from '../../src/store/store.ts';
 import type { CommitOutcome, SimulatedDisk } from '../disk.ts';
 import type { LeaderlessCanary } from './canaries.ts';

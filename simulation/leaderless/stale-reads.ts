@@ -7,6 +7,7 @@
  * own first. There are no faults and no repairs, so the result shows the effect of the counts alone.
  */
 
+import { digest128 } from '../../src/client/sha256.ts';
 import type { Revision } from '../../src/document/revision.ts';
 import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
 import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
@@ -23,7 +24,6 @@ import {
   type WriteState,
   writeOutcome,
 } from '../../src/leaderless/core/write-coordinator.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, World } from '../world.ts';
 
@@ -56,17 +56,19 @@ const steady = (random: SeededRandom) => 0.2 + random.next() * 1.3;
 const tailed = (least: number, most: number) => (random: SeededRandom) =>
   Math.min(most, least / (1 - random.next()));
 
+export const longTails: Delays = {
+  name: 'long tails: from 0.5 ms, 1 in 100 over 50 ms',
+  message: tailed(0.5, 100),
+  write: tailed(0.5, 100),
+};
+
 export const allDelays: readonly Delays[] = [
   {
     name: 'steady links: 0.2 to 1.5 ms',
     message: steady,
     write: (random) => steady(random) + 0.2 + random.next() * 1.8,
   },
-  {
-    name: 'long tails: from 0.5 ms, 1 in 100 over 50 ms',
-    message: tailed(0.5, 100),
-    write: tailed(0.5, 100),
-  },
+  longTails,
   { name: 'slow disks: writes from 2 ms, 1 in 20 over 40 ms', message: steady, write: tailed(2, 400) },
 ];
 
@@ -103,14 +105,13 @@ export function measureStaleReads(seed: number, trials: number): readonly StaleR
 
 /** For one write: whether each of the later reads missed it. */
 function staleReadsOfTrial(counts: Counts, delays: Delays, random: SeededRandom): readonly boolean[] {
-  const world = new World(random.word());
-  const owners = Array.from({ length: counts.n }, (_, index) => `n${index + 1}`);
-  const has = new Set<string>();
+  const trial = newTrial(counts, delays, random);
+  const { world } = trial;
   const stale: boolean[] = [];
-  write({ world, owners, counts, delays, random, has }, () => {
+  write(trial, () => {
     for (const [place, afterMs] of timesMs.entries()) {
       world.after(microsecondsOf(afterMs), () => {
-        read({ world, owners, counts, delays, random, has }, (isStale) => {
+        read(trial, (isStale) => {
           stale[place] = isStale;
         });
       });
@@ -118,6 +119,27 @@ function staleReadsOfTrial(counts: Counts, delays: Delays, random: SeededRandom)
   });
   world.runUntil(Number.MAX_SAFE_INTEGER, () => timesMs.every((_, place) => stale[place] !== undefined));
   return stale;
+}
+
+/** One write, and one read that begins when the write is acknowledged. */
+export function readAfterWrite(counts: Counts, delays: Delays, random: SeededRandom) {
+  const trial = newTrial(counts, delays, random);
+  const { world } = trial;
+  const result = { isStale: false, writeMs: 0, readMs: 0 };
+  write(trial, () => {
+    result.writeMs = world.now() / 1_000;
+    read(trial, (isStale) => {
+      result.isStale = isStale;
+      result.readMs = world.now() / 1_000 - result.writeMs;
+    });
+  });
+  world.runUntil(Number.MAX_SAFE_INTEGER);
+  return result;
+}
+
+function newTrial(counts: Counts, delays: Delays, random: SeededRandom): Trial {
+  const owners = Array.from({ length: counts.n }, (_, index) => `n${index + 1}`);
+  return { world: new World(random.word()), owners, counts, delays, random, has: new Set() };
 }
 
 interface Trial {

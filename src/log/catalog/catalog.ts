@@ -34,8 +34,9 @@ import type { Command, DatabaseRef } from './commands.ts';
 import { decodeCommand } from './commands.ts';
 import { enterLineage, identityIn } from './feed-lineage.ts';
 import type { GroupContent, ToldDatabase } from './group-content.ts';
+import { incarnationOf } from './incarnation.ts';
 import { isContent, LogTurns } from './log-turns.ts';
-import { identityOf, incarnationOf, replicationOf, withReplacedOwner } from './replication-choice.ts';
+import { identityOf, replicationOf, withReplacedOwner } from './replication-choice.ts';
 import { nameAside, placedAside } from './set-aside.ts';
 
 export interface CatalogContext {

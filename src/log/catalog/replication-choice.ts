@@ -14,14 +14,11 @@ import type { Databases } from '../../database/databases.ts';
 import type { ReplicaOwner, Replication, ReplicationChoice } from '../../database/model.ts';
 import { failure } from '../../errors.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import { digest128 } from '../../runtime/digest.ts';
 import type { OwnerReplacement } from '../../services/services.ts';
 import { isLogged, isPulled } from '../../strategies.ts';
 import type { MemberStatus } from '../group/group.ts';
 import { diskOf } from '../group/node-id.ts';
 import type { DatabaseRef } from './commands.ts';
-
-const incarnationLength = 16;
 
 /** The settings that a user chose, without those that the group adds. */
 export function choiceOf(replication: Replication): ReplicationChoice {
@@ -48,18 +45,6 @@ export function replicationOf(
   if (isLogged(choice)) return { ...choice, reference };
   const own = { reference, identity };
   return isPulled(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
-}
-
-/**
- * Gives the same incarnation for the same place, whether the node learned of the database from the log or from a fetched state.
- * @param place the disk whose replica counts by itself, or the region whose replicas count alike
- */
-export function incarnationOf(
-  choice: ReplicationChoice,
-  { identity, place }: { readonly identity: string; readonly place: string },
-): string {
-  if (isLogged(choice)) return identity;
-  return digest128(Buffer.from(`${identity} ${place}`)).slice(0, incarnationLength);
 }
 
 /** Chooses N of these nodes for a database of that identity, always the same ones. */
