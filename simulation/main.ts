@@ -1,11 +1,13 @@
 /** `npm run simulate`: runs seeds, as many at once as there are jobs, and stops at the first failure. */
 
 import { runInJobs } from './jobs.ts';
+import { LaboratoryError } from './laboratory/limits.ts';
 import { parseOptions, type SimulateOptions, UsageError, usage } from './options.ts';
 import { renderTotals, type Totals } from './report.ts';
 import { reportOfSeed, type SeedReport } from './seed-report.ts';
 
 const usageExitCode = 2;
+const otherRunExitCode = 13;
 const progressEveryMs = 5_000;
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -13,6 +15,12 @@ async function main(argv: readonly string[]): Promise<number> {
   if (options.help) {
     process.stdout.write(usage);
     return 0;
+  }
+  if (options.link !== undefined) {
+    const { replay } = await import('./laboratory/replay.ts');
+    const { differs, text } = await replay(options.link);
+    process.stdout.write(text);
+    return differs ? otherRunExitCode : 0;
   }
   const firstSeed = options.seed ?? Math.floor(Math.random() * 0xffff_ffff);
   const startedAt = performance.now();
@@ -64,7 +72,7 @@ function added(totals: Totals, report: SeedReport, wallSeconds: number): Totals 
 try {
   process.exitCode = await main(process.argv.slice(2));
 } catch (error) {
-  if (!(error instanceof UsageError)) throw error;
+  if (!(error instanceof UsageError || error instanceof LaboratoryError)) throw error;
   process.stderr.write(`${error.message}\nTry: npm run simulate -- --help\n`);
   process.exitCode = usageExitCode;
 }

@@ -26,6 +26,8 @@ export interface SimulateOptions {
   readonly nodes: number | undefined;
   readonly canary: string | undefined;
   readonly traceLines: number;
+  /** A run of the laboratory to replay, in place of seeds. */
+  readonly link?: string;
   readonly help: boolean;
 }
 
@@ -69,15 +71,18 @@ export const usage = `Runs production replication code in a simulated world, bre
                   of regions ${Object.keys(regionsBugs).join(', ')};
                   of streams ${Object.keys(streamBugs).join(', ')}
   --trace LINES   how much of the trace to print on failure (${traceLinesDefault})
+  --link 'URL'    replay a run of the laboratory instead, and compare its fingerprint
   --help
 
 Exit codes: 0 nothing found · 2 not understood · 10 the code crashed or broke an invariant of its own ·
-11 it came to a standstill · 12 it broke a promise to a client.
+11 it came to a standstill · 12 it broke a promise to a client · 13 a link ran differently here.
 `;
 
 /** @throws UsageError */
 export function parseOptions(argv: readonly string[]): SimulateOptions {
   const values = parsedValues(argv);
+  if (values.link !== undefined && values.help !== true && Object.keys(values).length > 1)
+    throw new UsageError('--link takes no other option: the link holds the whole run.');
   const profile = values.profile ?? 'all';
   const strategy = strategies.find(({ profiles }) => profiles.includes(profile));
   if (strategy === undefined) {
@@ -102,6 +107,7 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
     nodes,
     canary,
     traceLines: wholeNumber('--trace', values.trace ?? String(traceLinesDefault)),
+    ...(values.link !== undefined && { link: values.link }),
     help: values.help === true,
   };
 }
@@ -117,6 +123,7 @@ function parsedValues(argv: readonly string[]) {
     nodes: text,
     canary: text,
     trace: text,
+    link: text,
     help: { type: 'boolean' },
   } as const;
   try {

@@ -28,6 +28,7 @@ export type Occurrence =
       readonly arrivesAt: number;
     }
   | { readonly kind: 'arrived'; readonly sent: number }
+  /** Its cause is the action that cut the line or killed the receiver. */
   | { readonly kind: 'lost'; readonly sent: number; readonly reason: 'cut' | 'down' }
   /** The disk of the node finished a write. */
   | { readonly kind: 'persisted'; readonly node: string }
@@ -67,6 +68,8 @@ export interface LogCell {
   readonly epoch: number;
   /** Absent: the entry begins an epoch. */
   readonly value?: string;
+  /** The value came back from a deposed leader, and does not become current. */
+  readonly isBranch?: boolean;
   readonly isCommitted: boolean;
 }
 
@@ -74,6 +77,8 @@ export interface ShownDocument {
   readonly id: string;
   /** The values of the leaves, the winner first. More than one is a conflict. */
   readonly values: readonly string[];
+  /** Single-leader only: writes that came back from a deposed leader as closed branches. */
+  readonly branches?: readonly string[];
   /** The last revisions, parents first. Only multi-leader databases show them. */
   readonly graph?: readonly ShownRevision[];
 }
@@ -100,6 +105,6 @@ export interface Told {
   readonly document: string;
   /** The value to write, or the values that were read, the winner first. */
   readonly values: readonly string[];
-  /** The nodes that confirmed a write as persisted, or whose replicas answered a read. */
+  /** The nodes that had a write on disk when it was acknowledged, or whose replicas answered a read. */
   readonly copies: readonly string[];
 }

@@ -20,9 +20,10 @@ export interface Place {
 export interface Settings {
   readonly ack?: Ack;
   readonly isAppointed?: boolean;
-  readonly resolver?: 'keep' | 'merge';
+  readonly resolver?: 'keep' | 'merge' | 'last-write-wins';
   readonly quorum?: Quorum;
   readonly preset?: 'dynamo' | 'voldemort';
+  readonly hasHints?: boolean;
 }
 
 export interface Quorum {
@@ -36,7 +37,7 @@ export type Consistency = 'eventual' | 'session' | 'linearizable';
 
 export type Action =
   | Request
-  /** `restart` starts a node, and kills it first if it runs. `promote` needs a strategy with leaders. */
+  /** `restart` starts a node, and kills it first if it runs. `promote` is for single-leader only. */
   | { readonly kind: 'kill' | 'restart' | 'pause' | 'resume' | 'promote'; readonly node: string }
   /** `isolate` cuts a place off from all nodes. Its clients still reach it. `rejoin` mends all its lines. */
   | { readonly kind: 'isolate' | 'rejoin'; readonly node: string }

@@ -1,0 +1,105 @@
+/**
+ * The means of a script. A script is a generator that acts, and yields the condition for which it waits. It waits for what
+ * happens and takes names and numbers from the run, so it fits every seed.
+ */
+
+import { microsecondsOf } from '../../world.ts';
+import type { HappeningOf, NodeState, Told } from '../happening.ts';
+import type { Chapter, Question, Text } from '../run.ts';
+import type { Action, Request } from '../setup.ts';
+import type { Laboratory } from './laboratory.ts';
+import { namesOf } from './stage.ts';
+
+export type Waiting<Result = void> = Generator<() => boolean, Result, void>;
+export type Script = (director: Director) => Waiting;
+
+type InBothLanguages<Words> = Readonly<Record<keyof Text, Words>>;
+export type ChapterWords = InBothLanguages<readonly [title: string, text: string]>;
+export type QuestionWords = { readonly right: number } & InBothLanguages<{
+  readonly text: string;
+  readonly options: readonly string[];
+  readonly answer: string;
+}>;
+
+type Details<Kind> = Partial<Extract<Request, { readonly kind: Kind }>>;
+
+export class Director {
+  readonly chapters: Chapter[] = [];
+  readonly nodes: readonly string[];
+  readonly #laboratory: Laboratory;
+
+  constructor(laboratory: Laboratory) {
+    this.#laboratory = laboratory;
+    this.nodes = namesOf(laboratory.setup, 'node');
+  }
+
+  chapter({ en, ko }: ChapterWords, question?: QuestionWords): void {
+    this.chapters.push({
+      at: this.#laboratory.world.now(),
+      title: { en: en[0], ko: ko[0] },
+      text: { en: en[1], ko: ko[1] },
+      ...(question && { question: questionOf(question) }),
+    });
+  }
+
+  /** Returns the id of the happening. */
+  act(action: Action): number {
+    return this.#laboratory.act(action, 'script');
+  }
+
+  write(client: string, node: string, value: string, details?: Details<'write'>) {
+    return this.answer(this.act({ kind: 'write', client, node, value, ...details }));
+  }
+
+  read(client: string, node: string, details?: Details<'read'>) {
+    return this.answer(this.act({ kind: 'read', client, node, ...details }));
+  }
+
+  /** Waits for the answer to a request, and adds the time that it took. */
+  *answer(asked: number): Waiting<Told & { readonly ms: number }> {
+    const { history } = this.#laboratory;
+    yield () => !history.present.waiting.includes(asked);
+    const { answer, at } = history.events.findLast(
+      (one): one is HappeningOf<'answered'> => one.kind === 'answered' && one.answer.asked === asked,
+    )!;
+    return { ...answer, ms: Math.round((at - history.events[asked]!.at) / 1_000) };
+  }
+
+  /** Lets time pass, by default enough to tell two chapters apart. */
+  *rest(ms = 60): Waiting {
+    let isOver = false;
+    this.#laboratory.world.after(microsecondsOf(ms), () => {
+      isOver = true;
+    });
+    yield () => isOver;
+  }
+
+  /** Waits until one of these nodes has such a state, and returns it. */
+  *first(among: readonly string[], fits: (state: NodeState) => boolean): Waiting<string> {
+    const find = () => among.find((name) => fits(this.state(name)));
+    yield () => find() !== undefined;
+    return find()!;
+  }
+
+  /** Waits until all these places show the value. */
+  *spread(value: string, among = this.nodes, document?: string): Waiting {
+    yield () => among.every((name) => this.values(name, document).includes(value));
+  }
+
+  state(name: string): NodeState {
+    return this.#laboratory.history.present.nodes[name]!;
+  }
+
+  values(name: string, document = this.#laboratory.setup.document): readonly string[] {
+    return this.state(name).documents.find(({ id }) => id === document)?.values ?? [];
+  }
+}
+
+function questionOf({ en, ko, right }: QuestionWords): Question {
+  return {
+    text: { en: en.text, ko: ko.text },
+    options: en.options.map((option, index) => ({ en: option, ko: ko.options[index]! })),
+    right,
+    answer: { en: en.answer, ko: ko.answer },
+  };
+}

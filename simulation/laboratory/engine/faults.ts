@@ -1,0 +1,95 @@
+/** The faults that are in force after some actions. Cuts and stopped machines keep the id of the action that caused them. */
+
+import type { HappeningOf, NodeState } from '../happening.ts';
+import type { ClusterState } from '../run.ts';
+import type { Quorum, Setup } from '../setup.ts';
+import { namesOf } from './stage.ts';
+
+export class Faults {
+  readonly #setup: Setup;
+  readonly #cuts = new Map<string, { readonly from: string; readonly to: string; readonly id: number }>();
+  readonly #stopped = new Map<string, { readonly status: 'down' | 'paused'; readonly id: number }>();
+  readonly #slowMs = new Map<string, number>();
+  readonly #skews = new Map<string, ClusterState['skews'][string]>();
+  #quorum: Quorum | undefined;
+
+  constructor(setup: Setup) {
+    this.#setup = setup;
+    this.#quorum = setup.settings.quorum;
+  }
+
+  take({ action, id }: HappeningOf<'acted'>): void {
+    switch (action.kind) {
+      case 'kill':
+        if (this.status(action.node) !== 'down') this.#stopped.set(action.node, { status: 'down', id });
+        return;
+      case 'pause':
+        if (this.status(action.node) === 'up') this.#stopped.set(action.node, { status: 'paused', id });
+        return;
+      case 'resume':
+      case 'restart':
+        if (action.kind === 'restart' || this.status(action.node) === 'paused')
+          this.#stopped.delete(action.node);
+        return;
+      case 'cut':
+      case 'mend':
+        return this.#setLine(action, action.kind === 'cut' ? id : undefined);
+      case 'isolate':
+        for (const to of namesOf(this.#setup, 'node')) this.#setLine({ from: action.node, to }, id);
+        return;
+      case 'rejoin':
+        for (const { name } of this.#setup.places) this.#setLine({ from: action.node, to: name }, undefined);
+        return;
+      case 'slow':
+        if (action.ms === 0) this.#slowMs.delete(action.node);
+        else this.#slowMs.set(action.node, action.ms);
+        return;
+      case 'skew': {
+        const { ms, node, percent = 100 } = action;
+        if (ms === 0 && percent === 100) this.#skews.delete(node);
+        else this.#skews.set(node, { ms, percent });
+        return;
+      }
+      case 'quorum':
+        this.#quorum = quorumWithin(this.#quorum!.n, action);
+        return;
+      case 'heal':
+        for (const faults of [this.#cuts, this.#stopped, this.#slowMs, this.#skews]) faults.clear();
+    }
+  }
+
+  status(name: string): NodeState['status'] {
+    return this.#stopped.get(name)?.status ?? 'up';
+  }
+
+  stoppedBy(name: string): number | undefined {
+    return this.#stopped.get(name)?.id;
+  }
+
+  cutBy(from: string, to: string): number | undefined {
+    return this.#cuts.get(`${from}>${to}`)?.id;
+  }
+
+  shown(): Pick<ClusterState, 'cuts' | 'slowMs' | 'skews' | 'quorum'> {
+    return {
+      cuts: [...this.#cuts.values()].map(({ from, to }) => ({ from, to })),
+      slowMs: Object.fromEntries(this.#slowMs),
+      skews: Object.fromEntries(this.#skews),
+      ...(this.#quorum && { quorum: this.#quorum }),
+    };
+  }
+
+  #setLine(
+    { from, isOneWay, to }: { from: string; to: string; isOneWay?: boolean },
+    id: number | undefined,
+  ): void {
+    if (from === to) return;
+    if (id === undefined) this.#cuts.delete(`${from}>${to}`);
+    else this.#cuts.set(`${from}>${to}`, { from, to, id: this.cutBy(from, to) ?? id });
+    if (isOneWay !== true) this.#setLine({ from: to, to: from, isOneWay: true }, id);
+  }
+}
+
+export function quorumWithin(n: number, { r, w }: Quorum): Quorum {
+  return { n, r: Math.min(r, n), w: Math.min(w, n) };
+}

@@ -1,0 +1,35 @@
+/**
+ * Causes that no callback carries. A tick only decides when a node acts. The reason is something that the node holds, or a
+ * message that did not come.
+ */
+
+import type { Occurrence, Said } from '../happening.ts';
+import type { History } from './history.ts';
+
+/** Messages that a node sends at its next opportunity, because its state has changed. */
+const ofKeptValues = ['recovered', 'hint'];
+const ofLastChange = ['commit', 'changes', 'offer'];
+
+/** The change of state that this message passes on. */
+export function holdingReason({ events, present }: History, node: string, said: Said): number | undefined {
+  if (ofLastChange.includes(said.kind)) return present.nodes[node]?.event;
+  if (!ofKeptValues.includes(said.kind)) return undefined;
+  const changes = events.filter((one) => one.kind === 'changed').filter((one) => one.node === node);
+  return changes[changes.findLastIndex(({ state }) => !state.kept.includes(said.values[0]!)) + 1]?.id;
+}
+
+/** The fault behind a silence, if a timer makes the node stand for election or step down. */
+export function silenceReason(history: History, node: string, consequence: Occurrence): number | undefined {
+  const { events, faults, present } = history;
+  const own = present.nodes[node];
+  const stands = consequence.kind === 'sent' && consequence.message.topic === 'election';
+  const changesRole = consequence.kind === 'changed' && consequence.state.role !== own?.role;
+  if (own?.epoch === undefined || !(stands || changesRole)) return undefined;
+  const faultFrom = (peer: string) => faults.stoppedBy(peer) ?? faults.cutBy(peer, node);
+  if (own.role === 'leader')
+    return Object.keys(present.nodes)
+      .map((peer) => faultFrom(peer) ?? faults.cutBy(node, peer))
+      .find((id) => id !== undefined);
+  const led = events.findLast((one) => one.kind === 'changed' && one.state.role === 'leader');
+  return led?.kind === 'changed' ? faultFrom(led.node) : undefined;
+}

@@ -1,0 +1,150 @@
+/**
+ * Records what happens in a world, and why. The world runs one callback at a time, so there is one present cause. A callback
+ * takes that cause along over the network, over the disk, and through the backlog of a paused process:
+ *
+ *     acted ─► sent write ─► arrived ─► sent entries ─► arrived ─► persisted ─► sent accepted ─► … ─► answered
+ *
+ * After each callback the recorder looks at the node, and records its state if that has changed.
+ */
+
+import type { Flight, Landing } from '../../network.ts';
+import type { Callback, Observer, World } from '../../world.ts';
+import type { NodeState, Occurrence, Said } from '../happening.ts';
+import type { History } from './history.ts';
+import { holdingReason, silenceReason } from './reasons.ts';
+import type { Stage } from './stage.ts';
+
+interface Cause {
+  /** The place whose state may change. Undefined: any. */
+  readonly node: string | undefined;
+  /** A tick or a heartbeat. Timers that it sets begin new chains, or every chain would lead through all ticks before it. */
+  readonly isRoutine: boolean;
+  /** A timer is recorded only now, when it has a first consequence. */
+  readonly id: (consequence: Occurrence) => number;
+}
+
+const unstarted: Omit<NodeState, 'status'> = { role: 'follower', documents: [], kept: [] };
+
+export class Recorder implements Observer {
+  readonly #world: World;
+  readonly #history: History;
+  readonly #machines: readonly string[];
+  readonly #look: Stage['look'];
+  readonly #last = new Map<string, { readonly state: NodeState; readonly json: string }>();
+  #cause: Cause | undefined;
+
+  constructor(world: World, history: History, machines: readonly string[], look: Stage['look']) {
+    this.#world = world;
+    this.#history = history;
+    this.#machines = machines;
+    this.#look = look;
+  }
+
+  /** Returns the id of the new happening. */
+  record(occurrence: Occurrence): number {
+    return this.#add(occurrence, this.#cause?.id(occurrence));
+  }
+
+  /** Runs work as a consequence of this happening. */
+  because(id: number, work: Callback): void {
+    this.#under({ node: undefined, isRoutine: false, id: () => id }, work);
+  }
+
+  /** Runs regular work that has consequences only if the state of the node calls for them. */
+  becauseOfState(node: string, work: Callback): void {
+    const { event } = this.#history.present.nodes[node]!;
+    this.#under({ node, isRoutine: false, id: () => event }, work);
+  }
+
+  carry<Values extends unknown[]>(callback: Callback<Values>): Callback<Values> {
+    const cause = this.#cause;
+    return (...values) => this.#under(cause, () => callback(...values));
+  }
+
+  timer(node: string, callback: Callback): Callback {
+    const setBy = this.#cause?.isRoutine ? undefined : this.#cause;
+    const id = this.#onDemand(
+      { kind: 'timer', node },
+      (next) => silenceReason(this.#history, node, next) ?? setBy?.id(next),
+    );
+    return () => this.#under({ node, isRoutine: true, id }, callback);
+  }
+
+  persisting<Outcome>(node: string, callback: Callback<[Outcome]>): Callback<[Outcome]> {
+    const persisted = { kind: 'persisted', node } as const;
+    const cause = this.#cause?.id(persisted);
+    return (outcome) => {
+      const id = this.#add(persisted, cause);
+      this.#under({ node, isRoutine: false, id: () => id }, () => callback(outcome));
+    };
+  }
+
+  sent(flight: Flight<Said>): Landing {
+    const { from, message, to } = flight;
+    const { faults } = this.#history;
+    const occurrence = { kind: 'sent', ...flight } as const;
+    const reason = this.#cause?.isRoutine ? holdingReason(this.#history, from, message) : undefined;
+    const sent = reason === undefined ? this.record(occurrence) : this.#add(occurrence, reason);
+    const cutAtStart = faults.cutBy(from, to);
+    return (deliver) => {
+      if (deliver === undefined)
+        this.#add({ kind: 'lost', sent, reason: 'cut' }, cutAtStart ?? faults.cutBy(from, to));
+      else if (faults.status(to) === 'down')
+        this.#add({ kind: 'lost', sent, reason: 'down' }, faults.stoppedBy(to));
+      else {
+        const id = this.#add({ kind: 'arrived', sent }, sent);
+        this.#under({ node: to, isRoutine: message.topic === 'routine', id: () => id }, deliver);
+      }
+    };
+  }
+
+  /** Records the present states of all machines, or of one. */
+  see(node?: string): void {
+    for (const name of this.#machines) {
+      if (node !== undefined && node !== name) continue;
+      const state = this.#stateOf(name);
+      const json = JSON.stringify(state);
+      if (json === this.#last.get(name)?.json) continue;
+      this.#last.set(name, { state, json });
+      this.record({ kind: 'changed', node: name, state });
+    }
+  }
+
+  #stateOf(name: string): NodeState {
+    const status = this.#history.faults.status(name);
+    const seen = this.#look(name);
+    if (seen !== undefined) return { ...seen, status };
+    const last = this.#last.get(name)?.state ?? unstarted;
+    // An office ends with the process.
+    return {
+      ...last,
+      role: last.role === 'leader' || last.role === 'candidate' ? 'follower' : last.role,
+      status,
+    };
+  }
+
+  #onDemand(occurrence: Occurrence, causeOf: (consequence: Occurrence) => number | undefined): Cause['id'] {
+    let id: number | undefined;
+    return (consequence) => {
+      id ??= this.#add(occurrence, causeOf(consequence));
+      return id;
+    };
+  }
+
+  #under(cause: Cause | undefined, work: Callback): void {
+    const outer = this.#cause;
+    if (cause === outer) return work();
+    // The changes so far belong to the outer cause.
+    if (outer !== undefined) this.see(outer.node);
+    this.#cause = cause;
+    work();
+    this.see(cause?.node);
+    this.#cause = outer;
+  }
+
+  #add(occurrence: Occurrence, cause: number | undefined): number {
+    const id = this.#history.events.length;
+    this.#history.add({ id, at: this.#world.now(), ...(cause !== undefined && { cause }), ...occurrence });
+    return id;
+  }
+}

@@ -1,0 +1,110 @@
+import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { Story } from '../../run.ts';
+import { leaderlessStory, missedWrite } from './opening.ts';
+
+const ofReadRepair: QuestionWords = {
+  right: 2,
+  en: {
+    text: 'Nobody looks at the photo. When does n3 get version 7?',
+    options: ['Right after its start', 'With the next heartbeat', 'Not as long as nobody reads'],
+    answer: 'Not as long as nobody reads. Read repair needs a read, and heartbeats carry no documents.',
+  },
+  ko: {
+    text: '아무도 사진을 보지 않습니다. n3 노드는 언제 버전 7을 받을까요?',
+    options: ['켜지자마자', '다음 하트비트 때', '누가 읽기 전에는 받지 못한다'],
+    answer:
+      '누가 읽기 전에는 받지 못합니다. 읽기 복구는 읽어야 일어나고, 하트비트에는 문서가 실리지 않습니다.',
+  },
+};
+
+const ofAntiEntropy: QuestionWords = {
+  right: 1,
+  en: {
+    text: 'Nobody looks at the photo. How do the replicas find the difference?',
+    options: [
+      'They send each other all documents',
+      'They compare hashes, from coarse to fine',
+      'They replay a log',
+    ],
+    answer:
+      'They compare hash trees. Equal roots end the comparison at once. Otherwise they follow only the parts that differ.',
+  },
+  ko: {
+    text: '아무도 사진을 보지 않습니다. 복제본들은 차이를 어떻게 찾을까요?',
+    options: ['문서를 전부 주고받는다', '해시를 큰 범위부터 좁혀 가며 비교한다', '로그를 다시 재생한다'],
+    answer: '해시 트리를 비교합니다. 루트가 같으면 바로 끝나고, 다르면 다른 부분만 따라 내려갑니다.',
+  },
+};
+
+function* withReadRepair(run: Director): Waiting {
+  yield* missedWrite(run);
+  run.chapter(
+    {
+      en: [
+        'Read repair alone',
+        'n3 is back with version 6. This database has the preset “voldemort”, which runs no comparison in the background.',
+      ],
+      ko: [
+        '읽기 복구만 있을 때',
+        'n3 노드가 버전 6을 가진 채 돌아왔습니다. 이 데이터베이스는 ‘voldemort’ 프리셋이어서 백그라운드 비교를 하지 않습니다.',
+      ],
+    },
+    ofReadRepair,
+  );
+  yield* run.rest(3_000);
+  run.chapter({
+    en: [
+      'Still version 6',
+      'Three seconds have passed, and three years would change nothing. All nodes look healthy, but version 7 has two copies instead of three.',
+    ],
+    ko: [
+      '여전히 버전 6입니다',
+      '3초가 지났고, 3년이 지나도 마찬가지입니다. 노드는 모두 멀쩡해 보이지만 버전 7의 사본은 셋이 아니라 둘뿐입니다.',
+    ],
+  });
+}
+
+function* withAntiEntropy(run: Director): Waiting {
+  yield* missedWrite(run);
+  run.chapter(
+    {
+      en: [
+        'With anti-entropy',
+        'n3 is back with version 6. This database has the preset “dynamo”: now and then each replica compares itself with another.',
+      ],
+      ko: [
+        '안티 엔트로피가 있을 때',
+        'n3 노드가 버전 6을 가진 채 돌아왔습니다. 이 데이터베이스는 ‘dynamo’ 프리셋이어서 복제본끼리 이따금 서로를 비교합니다.',
+      ],
+    },
+    ofAntiEntropy,
+  );
+  yield* run.spread('v7');
+  run.chapter({
+    en: [
+      'Repaired without a reader',
+      'The comparison found the photo, and n3 has version 7. Unlike a log, anti-entropy copies in no particular order, and may take a while.',
+    ],
+    ko: [
+      '읽지 않아도 고쳐집니다',
+      '비교 끝에 사진이 다르다는 것을 찾아내 n3 노드도 버전 7을 받았습니다. 로그와 달리 안티 엔트로피는 정해진 순서 없이 복사하며, 시간이 꽤 걸릴 수 있습니다.',
+    ],
+  });
+}
+
+export const stories: readonly Story[] = [
+  {
+    ...leaderlessStory(withReadRepair, {
+      document: 'photo',
+      settings: { preset: 'voldemort', hasHints: false },
+    }),
+    label: { en: 'Read repair alone', ko: '읽기 복구만' },
+  },
+  {
+    ...leaderlessStory(withAntiEntropy, {
+      document: 'photo',
+      settings: { preset: 'dynamo', hasHints: false },
+    }),
+    label: { en: 'With anti-entropy', ko: '안티 엔트로피까지' },
+  },
+];

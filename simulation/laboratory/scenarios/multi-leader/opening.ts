@@ -1,0 +1,35 @@
+/** The setup and the first steps that stories with several leaders share. */
+
+import type { Director, Script, Waiting } from '../../engine/director.ts';
+import { storyOf } from '../../engine/play.ts';
+import type { Story } from '../../run.ts';
+import type { Setup } from '../../setup.ts';
+import { MultiLeaderStage } from '../../stages/multi-leader/stage.ts';
+import { aroundTheWorld } from '../places.ts';
+
+export function multiLeaderStory(script: Script, setup?: Partial<Setup>): Story {
+  const usual: Setup = {
+    strategy: 'multi-leader',
+    places: aroundTheWorld('seoul', 'new-york'),
+    document: 'trip',
+    settings: { resolver: 'keep' },
+  };
+  return storyOf(MultiLeaderStage, { ...usual, ...setup }, script);
+}
+
+/** Waits until all regions lead. Then Minsu writes a value, and all of them get it. */
+export function* shared(run: Director, value: string): Waiting {
+  yield () => run.nodes.every((name) => run.state(name).role === 'leader');
+  yield* run.rest();
+  yield* run.write('minsu', 'n1', value);
+  yield* run.spread(value);
+  yield* run.rest(400);
+}
+
+/** Waits until each node has a revision with two parents. */
+export function* merged(run: Director): Waiting {
+  yield () =>
+    run.nodes.every((name) =>
+      run.state(name).documents.some(({ graph }) => graph?.some(({ parents }) => parents.length > 1)),
+    );
+}

@@ -1,0 +1,71 @@
+import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import { elected, firstWrite, singleLeaderStory } from './opening.ts';
+
+const question: QuestionWords = {
+  right: 1,
+  en: {
+    text: 'Two healthy nodes are left. When does one of them lead?',
+    options: ['After the election timeout', 'When the operator promotes one', 'Never'],
+    answer:
+      'When the operator promotes one. A majority must still agree, but neither follower starts an election by itself.',
+  },
+  ko: {
+    text: '멀쩡한 노드가 둘 남았습니다. 새 리더는 언제 나올까요?',
+    options: ['선거 타임아웃이 지나면', '운영자가 승격시키면', '영영 나오지 않는다'],
+    answer:
+      '운영자가 승격시켜야 나옵니다. 그때도 과반수의 동의는 필요하지만, 팔로워가 스스로 선거를 시작하지는 않습니다.',
+  },
+};
+
+function* script(run: Director): Waiting {
+  run.chapter({
+    en: [
+      'A person chooses the leader',
+      'In this cluster the leader is appointed. The operator promotes n1, and a majority confirms it.',
+    ],
+    ko: [
+      '리더를 사람이 정합니다',
+      '이 클러스터는 리더를 임명합니다. 운영자가 n1 노드를 승격시키고 과반수가 이를 승인합니다.',
+    ],
+  });
+  yield* run.rest();
+  run.act({ kind: 'promote', node: 'n1' });
+  yield* elected(run);
+  yield* run.rest();
+  yield* firstWrite(run, 'n1');
+  run.act({ kind: 'kill', node: 'n1' });
+  run.chapter(
+    {
+      en: ['Three in the morning', 'The leader dies, and the operator is asleep.'],
+      ko: ['새벽 세 시', '리더가 죽었습니다. 운영자는 자고 있습니다.'],
+    },
+    question,
+  );
+  yield* run.rest(2_000);
+  run.chapter({
+    en: [
+      'Nothing happens',
+      'Two seconds have passed, enough for several elections. Nobody has asked for a vote, and no write can be saved.',
+    ],
+    ko: [
+      '아무 일도 일어나지 않습니다',
+      '선거를 몇 번은 치렀을 2초가 지났습니다. 아무도 표를 요청하지 않았고, 어떤 쓰기도 저장할 수 없습니다.',
+    ],
+  });
+  yield* run.rest();
+  run.act({ kind: 'promote', node: 'n2' });
+  yield* elected(run, ['n2']);
+  yield* run.write('jiyeong', 'n2', 'Jeju');
+  run.chapter({
+    en: [
+      'The operator wakes up',
+      'The operator promoted n2, n3 agreed, and Jiyeong saved “Jeju”. With manual failover a short hiccup never moves the lead, but a real outage lasts until somebody acts.',
+    ],
+    ko: [
+      '운영자가 일어났습니다',
+      '운영자가 n2 노드를 승격시키고 n3 노드가 동의하자 지영의 ‘제주’가 저장되었습니다. 수동 장애 조치에서는 잠깐의 끊김으로 리더가 바뀌지 않습니다. 대신 진짜 장애는 사람이 나설 때까지 이어집니다.',
+    ],
+  });
+}
+
+export const stories = [singleLeaderStory(script, { settings: { ack: 'semi-sync', isAppointed: true } })];

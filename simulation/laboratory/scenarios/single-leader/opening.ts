@@ -1,0 +1,63 @@
+/** The setup and the first steps that stories with one leader share. */
+
+import type { Director, Script, Waiting } from '../../engine/director.ts';
+import { storyOf } from '../../engine/play.ts';
+import type { Story } from '../../run.ts';
+import type { Setup } from '../../setup.ts';
+import { SingleLeaderStage } from '../../stages/single-leader/stage.ts';
+import { oneRegion } from '../places.ts';
+
+export function singleLeaderStory(script: Script, setup?: Partial<Setup>): Story {
+  const usual: Setup = {
+    strategy: 'single-leader',
+    places: oneRegion(3),
+    document: 'trip',
+    settings: { ack: 'semi-sync' },
+  };
+  return storyOf(SingleLeaderStage, { ...usual, ...setup }, script);
+}
+
+/** Waits until one of these nodes leads, and has committed an entry of its epoch. */
+export function elected(run: Director, among = run.nodes): Waiting<string> {
+  return run.first(
+    among,
+    ({ epoch, log = [], role }) =>
+      role === 'leader' && log.some((cell) => cell.epoch === epoch && cell.isCommitted),
+  );
+}
+
+/** The first election. Returns the leader, then its followers. */
+export function* opening(run: Director): Waiting<readonly [string, string, string]> {
+  run.chapter({
+    en: [
+      'Three nodes choose a leader',
+      'One node will put all writes in order, and the other two will copy its log. Two votes of three decide who leads.',
+    ],
+    ko: [
+      '세 노드가 리더를 뽑습니다',
+      '한 노드가 모든 쓰기의 순서를 정하고, 나머지 둘은 그 로그를 따라 적습니다. 세 표 중 두 표를 얻으면 리더가 됩니다.',
+    ],
+  });
+  const leader = yield* elected(run);
+  yield* run.rest();
+  const [one, other] = run.nodes.filter((name) => name !== leader);
+  return [leader, one!, other!];
+}
+
+/** Minsu writes Seoul, and all nodes get it. */
+export function* firstWrite(run: Director, leader: string): Waiting {
+  const { epoch } = run.state(leader);
+  run.chapter({
+    en: [
+      'A write spreads through the leader',
+      `${leader} leads, and its time in office is epoch ${epoch}. Minsu is planning a trip and writes “Seoul”. The leader adds that to its log and sends it to both followers.`,
+    ],
+    ko: [
+      '쓰기는 리더를 거쳐 퍼집니다',
+      `${leader} 노드가 리더이고, 이번 임기는 에포크 ${epoch}입니다. 여행을 준비하는 민수가 ‘서울’이라고 씁니다. 리더는 이를 로그에 적고 두 팔로워에게 보냅니다.`,
+    ],
+  });
+  yield* run.write('minsu', leader, 'Seoul');
+  yield* run.spread('Seoul');
+  yield* run.rest();
+}

@@ -1,0 +1,26 @@
+import { type RaftOptions, raftDefaults } from '../../../src/log/group/raft/state.ts';
+import { noCanary } from '../../canaries.ts';
+import { Cluster } from '../../cluster.ts';
+import type { World } from '../../world.ts';
+import { visibleDisk } from '../engine/stage.ts';
+
+/** A group of the simulator without faults of its own. It keeps its whole log. */
+export function calmGroup(
+  world: World,
+  names: readonly string[],
+  leaderChoice: RaftOptions['leaderChoice'],
+): Cluster {
+  const raft = { ...raftDefaults, leaderChoice };
+  const cluster = new Cluster({
+    world,
+    names,
+    nodes: names.length,
+    settings: { tickMs: 25, logEntriesKept: Number.POSITIVE_INFINITY, recoveredOfferMs: 300, raft },
+    canary: noCanary,
+    driftMillionthsMax: 0,
+    hasWitness: false,
+    hasMoves: false,
+  });
+  for (const { disk } of cluster.nodes) disk.setCondition(visibleDisk);
+  return cluster;
+}

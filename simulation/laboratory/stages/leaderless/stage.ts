@@ -1,0 +1,116 @@
+/** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
+
+import { winnerOf } from '../../../../src/document/revision-graph.ts';
+import { settingsFrom } from '../../../../src/leaderless/core/presets.ts';
+import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
+import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
+import {
+  type Asked,
+  type Machine,
+  namesOf,
+  type Reply,
+  type Stage,
+  type Surroundings,
+  visibleDisk,
+} from '../../engine/stage.ts';
+import { Values } from '../values.ts';
+import { LeaderlessView } from './view.ts';
+import { leaderlessWords } from './words.ts';
+
+const timeoutMs = 2_000;
+const outcomes = {
+  met: 'ok',
+  partial: 'partial',
+  unknown: 'unknown',
+  failed: 'refused',
+  conflict: 'conflict',
+} as const;
+
+export class LeaderlessStage implements Stage {
+  readonly messages = leaderlessWords;
+  readonly settlingMs = 3_000;
+  readonly #lines: Surroundings['lines'];
+  readonly #cluster: LeaderlessCluster;
+  readonly #values = new Values();
+  readonly #view = new LeaderlessView(this.#values);
+
+  constructor({ lines, setup, world }: Surroundings) {
+    const { hasHints = true, preset = 'dynamo', quorum } = setup.settings;
+    const names = namesOf(setup, 'node');
+    const wishes = {
+      ...quorum,
+      preset,
+      hints: hasHints,
+      readTimeoutMs: timeoutMs,
+      writeTimeoutMs: timeoutMs,
+    };
+    const settings = settingsFrom(wishes, names.length);
+    const placement = { owners: names.slice(0, settings.n), standIns: names.slice(settings.n) };
+    this.#lines = lines;
+    this.#cluster = new LeaderlessCluster({ world, nodes: names.length, settings, placement, canary: {} });
+    for (const { disk } of this.#cluster.nodes) disk.setCondition(visibleDisk);
+    lines.include(this.#cluster.network, (flight) =>
+      this.#view.saidBy(flight, this.#cluster.node(flight.from)),
+    );
+  }
+
+  start(): void {
+    this.#cluster.start();
+  }
+
+  machine(name: string): Machine {
+    const node = this.#cluster.node(name);
+    return {
+      clock: node.clock,
+      start: () => node.start(node.disk.content().length === 0),
+      crash: () => node.crash(),
+      pause() {
+        node.pause();
+        node.disk.hold();
+      },
+      resume() {
+        node.disk.release();
+        node.resume();
+      },
+    };
+  }
+
+  look(name: string) {
+    return this.#view.stateOf(this.#cluster.node(name));
+  }
+
+  serve(request: Asked, reply: Reply): void {
+    const node = this.#cluster.node(request.node);
+    node.run(() =>
+      node.isOwner() ? this.#coordinate(node, request, reply) : this.#forward(node, request, reply),
+    );
+  }
+
+  #forward(node: LeaderlessNode, request: Asked, reply: Reply): void {
+    const { network, owners } = this.#cluster;
+    const owner = owners.find((one) => one.isUp() && network.areConnected(node.id, one.id));
+    if (owner === undefined) return reply({ outcome: 'refused' });
+    this.#lines.ask(
+      node.id,
+      { ...request, node: owner.id },
+      (...served) => this.serve(...served),
+      (result) => node.run(() => reply(result)),
+    );
+  }
+
+  #coordinate(node: LeaderlessNode, request: Asked, reply: Reply): void {
+    const id = request.document;
+    const settings = { ...this.#cluster.settings, ...request.quorum };
+    if (request.kind === 'read') {
+      node.read({ id, settings }, (told) => {
+        if (told.kind === 'unreached') return reply({ outcome: 'refused' });
+        reply({ outcome: 'ok', values: this.#view.textsOf(told.leaves), copies: told.from });
+      });
+      return;
+    }
+    const base = winnerOf(node.store()!.graph(id))?.revision;
+    node.write({ id, base, deleted: false, value: this.#values.add(request.value), settings }, (told) =>
+      reply({ outcome: outcomes[told.kind], copies: 'durableOn' in told ? told.durableOn : [] }),
+    );
+  }
+}

@@ -1,0 +1,24 @@
+/** Counts the reads that miss a write which was acknowledged just before them, on lines whose delays have a long tail. */
+
+import { longTails, readAfterWrite } from '../../../leaderless/stale-reads.ts';
+import { SeededRandom } from '../../../random.ts';
+import { checkQuorum } from '../../engine/check-choices.ts';
+import type { Survey } from '../../run.ts';
+import type { Quorum, Setup } from '../../setup.ts';
+
+const readsMax = 2_000;
+const readsInStep = 50;
+
+export function* surveyOf(setup: Setup, quorum: Quorum, seed: number): Iterable<Survey> {
+  checkQuorum(setup, quorum);
+  const random = new SeededRandom(seed);
+  let [stale, readMs, writeMs] = [0, 0, 0];
+  for (let reads = 1; reads <= readsMax; reads += 1) {
+    const trial = readAfterWrite(quorum, longTails, random);
+    if (trial.isStale) stale += 1;
+    readMs += trial.readMs;
+    writeMs += trial.writeMs;
+    if (reads % readsInStep === 0)
+      yield { reads, readsMax, stale, readMs: readMs / reads, writeMs: writeMs / reads };
+  }
+}

@@ -1,0 +1,96 @@
+/** Translates the states and messages of leaderless replicas. */
+
+import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
+import type { PeerMessage, PeerReply, PeerRequest, ToldRevision } from '../../../leaderless/messages.ts';
+import type { Flight } from '../../../network.ts';
+import type { Stage } from '../../engine/stage.ts';
+import type { Said } from '../../happening.ts';
+import type { Values } from '../values.ts';
+import type { leaderlessWords } from './words.ts';
+
+type Kind = [keyof typeof leaderlessWords, Said['topic']];
+
+export class LeaderlessView {
+  readonly #values: Values;
+
+  constructor(values: Values) {
+    this.#values = values;
+  }
+
+  stateOf(node: LeaderlessNode): ReturnType<Stage['look']> {
+    const store = node.store();
+    if (store === undefined) return undefined;
+    return {
+      role: node.isOwner() ? 'replica' : 'stand_in',
+      documents: store
+        .ids()
+        .toSorted()
+        .map((id) => ({ id, values: this.textsOf(store.leaves(id)) })),
+      kept: this.textsOf(node.hints()),
+    };
+  }
+
+  saidBy({ message, to }: Flight<PeerMessage>, sender: LeaderlessNode): Said {
+    if (message.kind === 'heartbeat' || message.kind === 'group')
+      return { kind: 'heartbeat', topic: 'routine', values: [] };
+    const [kind, topic] =
+      message.kind === 'request' ? kindOfRequest(message.request, sender, to) : kindOfReply(message.reply);
+    const content = message.kind === 'request' ? message.request : message.reply;
+    if (!('revisions' in content)) return { kind, topic, values: [], detail: content };
+    const revisions = content.revisions.map(({ id, revision, stamp, value }) => ({
+      id,
+      revision,
+      value: this.#values.textOf(value),
+      stamp,
+    }));
+    return { kind, topic, values: this.textsOf(content.revisions), detail: { ...content, revisions } };
+  }
+
+  textsOf(revisions: readonly ToldRevision[]): string[] {
+    return revisions.map(({ value }) => this.#values.textOf(value));
+  }
+}
+
+function kindOfRequest(request: PeerRequest, sender: LeaderlessNode, to: string): Kind {
+  switch (request.kind) {
+    case 'join': {
+      const { revisions, standsInFor } = request;
+      if (standsInFor !== undefined && standsInFor !== to) return ['stand_in', 'replication'];
+      const isHint =
+        standsInFor === to && revisions.every(({ revision }) => sender.hinted().includes(revision));
+      return isHint ? ['hint', 'repair'] : ['join', 'replication'];
+    }
+    case 'digest':
+      return ['ask_digest', 'replication'];
+    case 'read':
+    case 'documents':
+      return ['ask_document', 'replication'];
+    case 'question':
+      return request.question.kind === 'root' ? ['compare', 'routine'] : ['narrow', 'repair'];
+    case 'repair':
+    case 'fetch':
+      return [request.kind, 'repair'];
+    case 'bury':
+    case 'standing':
+      return ['upkeep', 'routine'];
+  }
+}
+
+function kindOfReply(reply: PeerReply): Kind {
+  switch (reply.kind) {
+    case 'durable':
+    case 'digest':
+    case 'document':
+      return [reply.kind, 'replication'];
+    case 'answer':
+      return reply.answer.kind === 'equal' ? ['equal', 'routine'] : ['sums', 'repair'];
+    case 'fetched':
+      return [reply.kind, 'repair'];
+    case 'standing':
+      return ['upkeep', 'routine'];
+    case 'refused':
+    case 'rejected':
+    case 'unconfirmed':
+      return ['not_counted', 'replication'];
+  }
+}

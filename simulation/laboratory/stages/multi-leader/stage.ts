@@ -1,0 +1,159 @@
+/**
+ * Regions of one node each, which pull from each other with the production replicator. A phone copies both ways with the first
+ * node. Revision graphs, winners and merges are production code, too.
+ */
+
+import type { Revision } from '../../../../src/document/revision.ts';
+import type { Content, Edit, Link } from '../../../regions/content.ts';
+import { Ledger } from '../../../regions/ledger.ts';
+import { replicatorOptions } from '../../../regions/pace.ts';
+import type { Ask } from '../../../regions/questions.ts';
+import { RegionNode } from '../../../regions/region-node.ts';
+import { Replication } from '../../../regions/replication.ts';
+import { RegionsTruth } from '../../../regions/truth.ts';
+import type { NodeProcess, SimulatedNode } from '../../../simulated-node.ts';
+import { microsecondsOf } from '../../../world.ts';
+import { type Asked, namesOf, type Reply, type Stage, type Surroundings } from '../../engine/stage.ts';
+import { calmGroup } from '../calm-group.ts';
+import { PhoneMachine } from './phone-machine.ts';
+import { bodyOf, documentsOf, saidByAnswer, saidByQuestion, sidesOf } from './view.ts';
+import { multiLeaderWords } from './words.ts';
+
+const tendTime = microsecondsOf(100);
+
+export class MultiLeaderStage implements Stage {
+  readonly messages = multiLeaderWords;
+  /** A replication notices a lost question after three seconds. */
+  readonly settlingMs = 5_500;
+  readonly #surroundings: Surroundings;
+  readonly #nodes = new Map<string, { readonly machine: SimulatedNode; readonly replica: RegionNode }>();
+  readonly #phones = new Map<string, PhoneMachine>();
+  /** The sides that each client got with its last read. */
+  readonly #seen = new Map<string, readonly Revision[]>();
+
+  constructor(surroundings: Surroundings) {
+    this.#surroundings = surroundings;
+    const nodes = namesOf(surroundings.setup, 'node');
+    for (const name of nodes)
+      this.#addNode(
+        name,
+        nodes.filter((other) => other !== name),
+      );
+    for (const name of namesOf(surroundings.setup, 'phone')) this.#addPhone(name, nodes[0]!);
+  }
+
+  start(): void {
+    for (const name of namesOf(this.#surroundings.setup, 'node', 'phone')) this.machine(name).start();
+    this.#tendLater();
+  }
+
+  machine(name: string): PhoneMachine | SimulatedNode {
+    return this.#phones.get(name) ?? this.#nodes.get(name)!.machine;
+  }
+
+  look(name: string): ReturnType<Stage['look']> {
+    const machine = this.machine(name);
+    if (machine.process() === undefined) return undefined;
+    const documents = documentsOf(this.#contentOf(name));
+    if (machine instanceof PhoneMachine) return { role: 'phone', documents, kept: [] };
+    return { role: machine.isLeader() ? 'leader' : 'candidate', documents, kept: [] };
+  }
+
+  serve(request: Asked, reply: Reply): void {
+    const { client, document, node } = request;
+    this.machine(node)
+      .process()
+      ?.run(() => {
+        const sides = sidesOf(this.#contentOf(node), document);
+        const revisions = sides.map(({ revision }) => revision);
+        if (request.kind === 'read') {
+          this.#seen.set(client, revisions);
+          return reply({ outcome: 'ok', values: sides.map(({ value }) => value), copies: [node] });
+        }
+        // A client settles a conflict only if it has read all sides. Phones know no revisions with several parents.
+        const settles = client !== node && revisions.every((one) => this.#seen.get(client)?.includes(one));
+        const body = bodyOf(request, sides[0]?.value);
+        this.#write(
+          node,
+          { id: document, base: revisions[0], deleted: false, body, ...(settles && { sides: revisions }) },
+          reply,
+        );
+      });
+  }
+
+  #write(name: string, edit: Edit, reply: Reply): void {
+    const phone = this.#phones.get(name);
+    if (phone !== undefined)
+      return reply(phone.replica.edit(edit) ? { outcome: 'ok', copies: [name] } : { outcome: 'conflict' });
+    this.#nodes.get(name)!.replica.ask({ kind: 'edit', edit }, (told) => {
+      if (told.kind === 'written') reply({ outcome: 'ok', copies: told.durableOn });
+      else reply({ outcome: told.kind === 'conflict' || told.kind === 'refused' ? told.kind : 'unknown' });
+    });
+  }
+
+  #contentOf(name: string): Content {
+    return (this.#phones.get(name) ?? this.#nodes.get(name)!).replica.content;
+  }
+
+  #addNode(name: string, others: readonly string[]): void {
+    const { setup, world } = this.#surroundings;
+    const machine = calmGroup(world.part(name), [name], 'elected').node(name);
+    const replica = new RegionNode({
+      node: machine,
+      region: name,
+      ledger: new Ledger(),
+      truth: new RegionsTruth(() => []),
+      rule: setup.settings.resolver ?? 'keep',
+      canary: {},
+      note: (what, detail) => world.note(name, what, detail),
+      pull: (process, target) => {
+        const pulls = others.map((from) =>
+          this.#replicate({ from, to: name }, this.#connect(name, from), target, process),
+        );
+        return () => {
+          for (const pull of pulls) pull.stop();
+        };
+      },
+    });
+    this.#nodes.set(name, { machine, replica });
+  }
+
+  #addPhone(name: string, node: string): void {
+    const remote = this.#connect(name, node);
+    const phone = new PhoneMachine(name, this.#surroundings.world, (process, { ask }) => {
+      this.#replicate({ from: node, to: name }, remote, ask, process);
+      this.#replicate({ from: name, to: node }, ask, remote, process);
+    });
+    this.#phones.set(name, phone);
+  }
+
+  #replicate(link: Link, source: Ask, target: Ask, { clock, life }: NodeProcess): Replication {
+    const random = this.#surroundings.world.random.fork(`${link.from} ${link.to} ${life}`);
+    const replicator = { ...replicatorOptions, batchRows: 100 };
+    const replication = new Replication({ link, source, target, replicator, clock, random, canary: {} });
+    replication.start();
+    return replication;
+  }
+
+  #connect(from: string, to: string): Ask {
+    const { lines } = this.#surroundings;
+    return (question, answer) =>
+      lines.send(from, to, saidByQuestion(question), () =>
+        this.#nodes
+          .get(to)!
+          .replica.ask(question, (told) =>
+            lines.send(to, from, saidByAnswer(told, question), () => answer(told)),
+          ),
+      );
+  }
+
+  /** A node begins to pull once it leads, and settles conflicts once it has some. */
+  #tendLater(): void {
+    const { recorder, world } = this.#surroundings;
+    world.after(tendTime, () => {
+      for (const [name, { machine, replica }] of this.#nodes)
+        if (machine.isUp()) recorder.becauseOfState(name, () => replica.tend());
+      this.#tendLater();
+    });
+  }
+}

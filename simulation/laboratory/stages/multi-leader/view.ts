@@ -1,0 +1,100 @@
+/** Translates the contents and questions of regions. Each line of a value is one member of the body, so lines merge separately. */
+
+import { generationOf } from '../../../../src/document/revision.ts';
+import type { Content, HeldDocument } from '../../../regions/content.ts';
+import type { Answer, Question } from '../../../regions/questions.ts';
+import type { Said, ShownDocument, ShownRevision } from '../../happening.ts';
+import type { multiLeaderWords } from './words.ts';
+
+const revisionsMax = 12;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+/** Contents never change, and the recorder looks at one after every tick. */
+const shown = new WeakMap<Content['documents'], readonly ShownDocument[]>();
+
+export function bodyOf(
+  { line, value }: { readonly line?: number; readonly value: string },
+  before = '',
+): Uint8Array {
+  const lines = line === undefined ? { ...value.split('\n') } : { ...before.split('\n'), [line]: value };
+  return encoder.encode(JSON.stringify(lines));
+}
+
+function textOf(body: Uint8Array): string {
+  return Object.assign([], JSON.parse(decoder.decode(body))).join('\n');
+}
+
+/** The live leaves, the winner first. */
+export function sidesOf({ documents }: Content, id: string) {
+  const document = documents.get(id);
+  return (document?.graph.leaves ?? []).flatMap(({ deleted, revision }) => {
+    const held = document?.bodies.get(revision);
+    return deleted || held === undefined ? [] : [{ revision, value: textOf(held.body) }];
+  });
+}
+
+export function documentsOf(content: Content): readonly ShownDocument[] {
+  const documents =
+    shown.get(content.documents) ??
+    [...content.documents.keys()].sort().map((id) => ({
+      id,
+      values: sidesOf(content, id).map(({ value }) => value),
+      graph: graphOf(content.documents.get(id)!),
+    }));
+  shown.set(content.documents, documents);
+  return documents;
+}
+
+/** Nobody deletes here. Tombstones only tell phones that a merge has ended a branch, and are left out. */
+function graphOf({ bodies, graph }: HeldDocument): readonly ShownRevision[] {
+  return graph.nodes
+    .filter(({ deleted }) => !deleted)
+    .sort((a, b) => generationOf(a.revision) - generationOf(b.revision) || (a.revision < b.revision ? -1 : 1))
+    .slice(-revisionsMax)
+    .map(({ parents, revision }) => {
+      const held = bodies.get(revision);
+      return { revision, parents, ...(held && { value: textOf(held.body) }) };
+    });
+}
+
+export function saidByQuestion(question: Question): Said {
+  switch (question.kind) {
+    case 'changes':
+      return said('ask_changes', 'routine', question);
+    case 'missing':
+      return said('offer', 'replication', question);
+    case 'fetch':
+      return said('fetch', 'replication', question);
+    case 'write':
+      return said('revisions', 'replication', question);
+    default:
+      return said('checkpoint', 'routine', question);
+  }
+}
+
+export function saidByAnswer(answer: Answer, question: Question): Said {
+  switch (answer.kind) {
+    case 'changes':
+      return answer.rows.length === 0
+        ? said('no_changes', 'routine', answer)
+        : said('changes', 'replication', answer);
+    case 'missing':
+      return said(answer.named.length === 0 ? 'known' : 'fetch', 'replication', answer);
+    case 'fetched':
+      return said('revisions', 'replication', answer);
+    case 'refused':
+    case 'unknown':
+      return said('not_now', 'routine', answer);
+    default:
+      return question.kind === 'write'
+        ? said('stored', 'replication', answer)
+        : said('checkpoint', 'routine', answer);
+  }
+}
+
+function said(kind: keyof typeof multiLeaderWords, topic: Said['topic'], content: Question | Answer): Said {
+  if (!('revisions' in content)) return { kind, topic, values: [], detail: content };
+  const revisions = content.revisions.map(({ body, path: _, ...rest }) => ({ ...rest, value: textOf(body) }));
+  const values = revisions.filter(({ deleted }) => !deleted).map(({ value }) => value);
+  return { kind, topic, values, detail: { ...content, revisions } };
+}

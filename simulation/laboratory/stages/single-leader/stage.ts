@@ -1,0 +1,120 @@
+/** A group with the production Raft core and driver. As in production, a node forwards writes, and waits a while for a leader. */
+
+import { nameOf } from '../../../../src/log/group/node-id.ts';
+import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
+import type { NodeId } from '../../../../src/replication/strategy.ts';
+import type { Cluster } from '../../../cluster.ts';
+import { absent } from '../../../history.ts';
+import type { SimulatedNode } from '../../../simulated-node.ts';
+import { microsecondsOf } from '../../../world.ts';
+import { type Asked, namesOf, type Reply, type Stage, type Surroundings } from '../../engine/stage.ts';
+import type { Ack } from '../../setup.ts';
+import { calmGroup } from '../calm-group.ts';
+import { Values } from '../values.ts';
+import { latestValue, SingleLeaderView } from './view.ts';
+import { singleLeaderWords } from './words.ts';
+
+const policies: Readonly<Record<Ack, AckPolicy>> = {
+  async: { kind: 'async' },
+  'semi-sync': { kind: 'semi_sync', followers: 'majority' },
+  sync: { kind: 'sync' },
+};
+const leaderWait = microsecondsOf(3_000);
+const retryTime = microsecondsOf(20);
+
+export class SingleLeaderStage implements Stage {
+  readonly messages = singleLeaderWords;
+  readonly settlingMs = 2_500;
+  readonly #surroundings: Surroundings;
+  readonly #cluster: Cluster;
+  readonly #values = new Values();
+  readonly #view = new SingleLeaderView(this.#values);
+
+  constructor(surroundings: Surroundings) {
+    const { lines, setup, world } = surroundings;
+    this.#surroundings = surroundings;
+    this.#cluster = calmGroup(
+      world,
+      namesOf(setup, 'node'),
+      setup.settings.isAppointed ? 'appointed' : 'elected',
+    );
+    lines.include(this.#cluster.network, ({ message }) => this.#view.saidBy(message));
+  }
+
+  start(): void {
+    this.#cluster.start();
+  }
+
+  machine(name: string): SimulatedNode {
+    return this.#cluster.node(name);
+  }
+
+  look(name: string) {
+    return this.#view.stateOf(this.machine(name));
+  }
+
+  promote(name: string): void {
+    const [node, leader] = [this.machine(name), this.#cluster.leader()];
+    if (leader === undefined || leader === node || this.#surroundings.setup.settings.isAppointed)
+      node.request((id) => ({ kind: 'promote', id }));
+    else leader.request((id) => ({ kind: 'transfer', id, to: node.id }));
+  }
+
+  serve(request: Asked, reply: Reply): void {
+    const { world } = this.#surroundings;
+    const process = this.machine(request.node).process();
+    const deadline = world.now() + leaderWait;
+    const attempt = world.carry(() =>
+      process?.run(() =>
+        this.#attempt(request, (result) => {
+          if (result.outcome === 'refused' && world.now() < deadline) world.after(retryTime, attempt);
+          else reply(result);
+        }),
+      ),
+    );
+    attempt();
+  }
+
+  #attempt(request: Asked, reply: Reply): void {
+    if (request.kind === 'read') return this.#read(request, reply);
+    const node = this.machine(request.node);
+    const [leader, process] = [node.knownLeader(), node.process()!];
+    if (leader === undefined) return reply({ outcome: 'refused' });
+    if (leader === node.id) return this.#write(request, reply);
+    const forwarded = { ...request, node: nameOf(leader) };
+    this.#surroundings.lines.ask(
+      node.name,
+      forwarded,
+      (_, back) =>
+        this.machine(leader)
+          .process()
+          ?.run(() => this.#write(forwarded, back)),
+      (result) => process.run(() => reply(result)),
+    );
+  }
+
+  #write(request: Extract<Asked, { kind: 'write' }>, reply: Reply): void {
+    const { document } = request;
+    const node = this.machine(request.node);
+    const policy = policies[request.ack ?? this.#surroundings.setup.settings.ack ?? 'semi-sync'];
+    const ack = { policy, onTimeout: 'block', timeoutTicks: 1 } as const;
+    const value = this.#values.add(request.value);
+    node.write({ document, expected: latestValue(node, document), value, ack }, (told) => {
+      if (told.kind !== 'acknowledged') return reply({ outcome: told.kind });
+      reply({
+        outcome: 'ok',
+        position: told.index,
+        copies: told.durableOn.map((id) => nameOf(id as NodeId)),
+      });
+    });
+  }
+
+  #read(request: Extract<Asked, { kind: 'read' }>, reply: Reply): void {
+    const { after = 0, consistency = 'linearizable', document, node } = request;
+    this.machine(node).read({ document, level: consistency, after, staleMsMax: 0 }, (told) => {
+      if (told.kind === 'refused') return reply({ outcome: 'refused' });
+      const values = told.value === absent ? [] : [this.#values.textOf(told.value)];
+      reply({ outcome: 'ok', position: told.index, values, copies: [node] });
+    });
+  }
+}

@@ -1,0 +1,126 @@
+/** Translates the states and messages of a group. A term is called an epoch here. */
+
+import type { Entry } from '../../../../src/log/group/raft/entry.ts';
+import type { RaftMessage } from '../../../../src/log/group/raft/messages.ts';
+import { decodeCommand, type Letter } from '../../../commands.ts';
+import { absent } from '../../../history.ts';
+import type { SimulatedNode } from '../../../simulated-node.ts';
+import type { Stage } from '../../engine/stage.ts';
+import type { LogCell, Said } from '../../happening.ts';
+import type { Values } from '../values.ts';
+import type { singleLeaderWords } from './words.ts';
+
+const cellsMax = 12;
+
+export class SingleLeaderView {
+  readonly #values: Values;
+  /** The highest commit index that was sent to each node. A heartbeat with a higher one is news. */
+  readonly #commits = new Map<string, number>();
+
+  constructor(values: Values) {
+    this.#values = values;
+  }
+
+  stateOf(node: SimulatedNode): ReturnType<Stage['look']> {
+    const [inside, applied] = [node.inside(), node.applied()];
+    if (inside === undefined || applied === undefined) return undefined;
+    const { commit, log, role, term } = inside.raft;
+    const closed =
+      applied.recovered.size === 0
+        ? []
+        : writesOf(log.entries).filter(({ isBranch, value }) => isBranch && applied.recovered.has(value));
+    const documents = [...applied.documents.keys()].sort().map((id) => {
+      const current = applied.documents.get(id)!;
+      const branches = new Set(
+        closed.filter((one) => one.document === id && one.value !== current).map(({ value }) => value),
+      );
+      return {
+        id,
+        values: [this.#values.textOf(current)],
+        branches: [...branches].map((value) => this.#values.textOf(value)),
+      };
+    });
+    return {
+      role: role.kind === 'pre_candidate' ? 'candidate' : role.kind,
+      epoch: term,
+      log: log.entries
+        .slice(-cellsMax)
+        .map((entry) => ({ ...this.#cellOf(entry), isCommitted: entry.index <= commit })),
+      documents,
+      kept: this.#textsOf(inside.recovered),
+    };
+  }
+
+  saidBy({ message, to }: Letter): Said {
+    if (message.kind === 'state' || message.kind === 'state_request')
+      return { kind: 'state', topic: 'repair', values: [] };
+    if (message.kind !== 'raft') return { kind: message.kind, topic: 'repair', ...this.#contentOf(message) };
+    const raft = message.message;
+    const isNews = 'commit' in raft && raft.commit > (this.#commits.get(to) ?? 0);
+    if (isNews) this.#commits.set(to, raft.commit);
+    const [kind, topic] = kindOf(raft, isNews);
+    const content = raft.kind === 'append_request' ? this.#contentOf(raft) : { values: [], detail: raft };
+    return { kind, topic, epoch: raft.term, ...content };
+  }
+
+  #contentOf(message: { readonly entries: readonly Entry[] }): Pick<Said, 'values' | 'detail'> {
+    const entries = message.entries.map((entry) => this.#cellOf(entry));
+    return { values: this.#textsOf(message.entries), detail: { ...message, entries } };
+  }
+
+  #cellOf(entry: Entry): Omit<LogCell, 'isCommitted'> {
+    const [write] = writesOf([entry]);
+    return {
+      index: entry.index,
+      epoch: entry.term,
+      ...(write && { value: this.#values.textOf(write.value) }),
+      ...(write?.isBranch && { isBranch: true }),
+    };
+  }
+
+  #textsOf(entries: readonly Entry[]): string[] {
+    return writesOf(entries).map(({ value }) => this.#values.textOf(value));
+  }
+}
+
+/** The value of a document at the end of a node's log. */
+export function latestValue(node: SimulatedNode, document: string): number {
+  const writes = writesOf(node.inside()!.raft.log.entries);
+  return writes.findLast((write) => write.document === document && !write.isBranch)?.value ?? absent;
+}
+
+function writesOf(entries: readonly Entry[]) {
+  return entries.flatMap(({ body }) => {
+    const command = body.kind === 'data' ? decodeCommand(body.data) : undefined;
+    if (command === undefined || command.kind === 'transaction') return [];
+    const { document, value } = command;
+    return [{ document, value, isBranch: command.kind === 'recovered' && !command.isCurrent }];
+  });
+}
+
+function kindOf(
+  message: RaftMessage,
+  hasNewCommit: boolean,
+): [keyof typeof singleLeaderWords, Said['topic']] {
+  switch (message.kind) {
+    case 'heartbeat_request':
+    case 'heartbeat_response':
+      return hasNewCommit ? ['commit', 'replication'] : [message.kind, 'routine'];
+    case 'append_request':
+      if (message.entries.length === 0) return ['probe', 'replication'];
+      return [writesOf(message.entries).length === 0 ? 'epoch' : message.kind, 'replication'];
+    case 'append_accepted':
+    case 'append_rejected':
+    case 'read_index_request':
+    case 'read_index_response':
+      return [message.kind, 'replication'];
+    case 'state_offer':
+      return ['state', 'repair'];
+    case 'pre_vote_response':
+      return [message.granted ? 'pre_vote_granted' : 'vote_denied', 'election'];
+    case 'vote_response':
+      return [message.granted ? 'vote_granted' : 'vote_denied', 'election'];
+    default:
+      return [message.kind, 'election'];
+  }
+}
