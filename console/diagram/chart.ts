@@ -49,7 +49,7 @@ export interface Band {
   readonly lane: string;
   readonly from: number;
   readonly to: number;
-  readonly kind: 'leads' | 'follows' | 'waits' | 'off' | 'cut';
+  readonly kind: 'leads' | 'holds' | 'follows' | 'waits' | 'off' | 'cut';
   readonly label?: string;
   readonly epoch?: number | undefined;
 }

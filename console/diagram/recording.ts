@@ -16,7 +16,7 @@ const shapes = {
 
 /** Reads the `recording` of a link, and throws if it is not a chart. */
 export function parseRecording(text: string): Chart {
-  const chart = JSON.parse(text);
+  const chart = parseJson(text);
   const fits = (value: unknown, type: string) =>
     type === 'lane' ? (chart as Chart).lanes.some(({ name }) => name === value) : typeof value === type;
   for (const [name, { countMax, fields }] of Object.entries(shapes)) {
@@ -33,4 +33,12 @@ export function parseRecording(text: string): Chart {
     throw new Error('A recording must begin before it ends.');
   }
   return chart;
+}
+
+function parseJson(text: string) {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new Error('The recording is incomplete. Some programs cut long links short.', { cause });
+  }
 }

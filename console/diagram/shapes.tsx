@@ -21,14 +21,14 @@ export function LaneShape({ plane, lane, chart }: { plane: Plane; lane: Lane; ch
   );
 }
 
-const bandWidths = { leads: 14, follows: 4, waits: 6, off: 14, cut: 20 };
+const bandWidths = { leads: 14, holds: 14, follows: 4, waits: 6, off: 14, cut: 20 };
 
 export function BandShape({ plane, band }: { plane: Plane; band: Band }) {
   const [from, to] = [plane.point(band.lane, band.from), plane.point(band.lane, band.to)];
   const length = to.x - from.x + to.y - from.y;
   const width = bandWidths[band.kind];
   const label = band.label ?? '';
-  const hasRoom = (band.kind === 'leads' || band.kind === 'off') && textWidth(label) + 12 < length;
+  const hasRoom = width === bandWidths.leads && textWidth(label) + 12 < length;
   return (
     <g
       class={`st-band st-${band.kind} ${epochClass(band.epoch)}`}

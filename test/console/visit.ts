@@ -7,7 +7,7 @@ import { expect, onTestFinished } from 'vitest';
 import { root } from '../end-to-end/build.ts';
 
 const patienceMs = Number(process.env.TERCET_PATIENCE_MS ?? 20_000);
-const screens = {
+export const screens = {
   phone: { width: 390, height: 844 },
   desktop: { width: 1280, height: 800 },
   wall: { width: 2560, height: 1440 },
@@ -87,7 +87,7 @@ async function barriersOf(page: Page): Promise<readonly string[]> {
     .concat(isTooWide ? ['the page is wider than the screen'] : []);
 }
 
-function pictureOf(name: string): string {
+export function pictureOf(name: string): string {
   return join(root, 'dist', 'screenshots', `${name}.png`);
 }
 

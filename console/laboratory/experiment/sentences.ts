@@ -1,0 +1,159 @@
+/** Actions, answers and states in words. */
+
+import { dictionary } from '../../../examples/shared/language.ts';
+import type { NodeState, Told } from '../../../simulation/laboratory/happening.ts';
+import type { Action } from '../../../simulation/laboratory/setup.ts';
+import { roleName } from '../../diagram/epochs.ts';
+import { listOf, nameOf } from './names.ts';
+
+export const verbs = dictionary<Record<Action['kind'], string>>({
+  en: {
+    kill: 'Kill',
+    restart: 'Restart',
+    pause: 'Freeze',
+    resume: 'Wake',
+    promote: 'Promote',
+    isolate: 'Cut off',
+    rejoin: 'Reconnect',
+    cut: 'Cut',
+    mend: 'Mend',
+    slow: 'Delay',
+    skew: 'Clock',
+    quorum: 'Quorum',
+    begin: 'The run begins',
+    heal: 'Repair everything',
+    leave: 'End the script',
+    write: 'Write',
+    read: 'Read',
+  },
+  ko: {
+    kill: '끄기',
+    restart: '재시작',
+    pause: '멈추기',
+    resume: '깨우기',
+    promote: '승격',
+    isolate: '고립',
+    rejoin: '다시 연결',
+    cut: '끊기',
+    mend: '잇기',
+    slow: '지연',
+    skew: '시계',
+    quorum: '정족수',
+    begin: '실행 시작',
+    heal: '모두 복구',
+    leave: '대본 끝내기',
+    write: '쓰기',
+    read: '읽기',
+  },
+});
+
+export const terms = dictionary({
+  en: {
+    replica: 'replica',
+    stand_in: 'stand-in',
+    phone: 'phone',
+    epoch: 'epoch',
+    nothing: 'nothing',
+    kept: 'to hand over',
+    conflict: 'conflict',
+    branch: 'closed branch',
+    log: (last: number, committed: number) => `log up to ${last}, committed up to ${committed}`,
+    revisions: (count: number) => `revisions: ${count}`,
+  },
+  ko: {
+    replica: '복제본',
+    stand_in: '대리 노드',
+    phone: '휴대폰',
+    epoch: '에포크',
+    nothing: '없음',
+    kept: '전달 대기',
+    branch: '닫힌 가지',
+    conflict: '충돌',
+    log: (last: number, committed: number) => `로그 ${last}번까지, 커밋 ${committed}번까지`,
+    revisions: (count: number) => `리비전 ${count}개`,
+  },
+});
+
+const outcomes = dictionary({
+  en: {
+    write: 'Saved',
+    read: 'Read',
+    refused: 'Refused',
+    conflict: 'Conflict',
+    partial: 'Too few copies',
+    unknown: 'Outcome unknown',
+    silence: 'No answer',
+  },
+  ko: {
+    write: '저장됨',
+    read: '읽음',
+    refused: '거절됨',
+    conflict: '충돌',
+    partial: '사본 부족',
+    unknown: '결과 모름',
+    silence: '응답 없음',
+  },
+});
+
+/** The place that acts, or that is acted on. */
+export function placeOf(action: Action): string | undefined {
+  if ('client' in action) return action.client;
+  if ('from' in action) return action.from;
+  return 'node' in action ? action.node : undefined;
+}
+
+/** The action without its place. */
+export function actionText(action: Action): string {
+  const verb = verbs()[action.kind];
+  switch (action.kind) {
+    case 'write':
+      return `${verb} ${listOf([action.value])}`;
+    case 'cut':
+    case 'mend':
+      return `${verb} ${action.isOneWay ? '→' : '⇄'} ${nameOf(action.to)}`;
+    case 'slow':
+      return `${verb} +${action.ms} ms`;
+    case 'skew':
+      return `${verb} ${skewText(action)}`;
+    case 'quorum':
+      return `N ${action.n}, R ${action.r}, W ${action.w}`;
+    default:
+      return verb;
+  }
+}
+
+export function skewText({ ms, percent = 100 }: { ms: number; percent?: number }): string {
+  return `${ms < 0 ? '−' : '+'}${Math.abs(ms) / 1_000} s${percent === 100 ? '' : `, ${percent / 100}×`}`;
+}
+
+export function answerText({ request, outcome, values }: Told): string {
+  if (outcome === 'ok') return `${outcomes()[request]}: ${listOf(values) || terms().nothing}`;
+  return values.length > 0 ? `${outcomes()[outcome]}: ${listOf(values)}` : outcomes()[outcome];
+}
+
+/** A node that does not run plays no role. */
+export function shownRole({ status, role }: NodeState) {
+  return ({ up: role, down: 'off', paused: 'paused' } as const)[status];
+}
+
+export function roleText(state: NodeState): string {
+  const role = shownRole(state);
+  return role === 'replica' || role === 'stand_in' || role === 'phone' ? terms()[role] : roleName(role);
+}
+
+/** A state as short statements. The statements that a change adds describe that change. */
+export function factsOf(state: NodeState): string[] {
+  const { epoch, log = [], documents, kept } = state;
+  const committed = log.findLast(({ isCommitted }) => isCommitted)?.index;
+  return [
+    roleText(state),
+    epoch ? `${terms().epoch} ${epoch}` : '',
+    log.length > 0 ? terms().log(log.at(-1)!.index, committed ?? 0) : '',
+    ...documents.flatMap(({ id, values, graph, branches = [] }) => [
+      `${nameOf(id)} = ${listOf(values) || terms().nothing}${values.length > 1 ? ` (${terms().conflict})` : ''}`,
+      branches.length > 0 ? `${terms().branch}: ${listOf(branches)}` : '',
+      graph ? terms().revisions(graph.length) : '',
+    ]),
+    kept.length > 0 ? `${terms().kept}: ${listOf(kept)}` : '',
+  ].filter(Boolean);
+}

@@ -1,0 +1,99 @@
+/** A person, with the request that is open or the last answer. */
+
+import { Check, CircleHelp, Hourglass, UserRound, X } from 'lucide-preact';
+import { dictionary } from '../../../examples/shared/language.ts';
+import type { HappeningOf } from '../../../simulation/laboratory/happening.ts';
+import type { ClusterState } from '../../../simulation/laboratory/run.ts';
+import type { Place } from '../../../simulation/laboratory/setup.ts';
+import { durationText } from '../../diagram/scale.ts';
+import type { Experiment } from '../experiment/experiment.ts';
+import { nameOf } from '../experiment/names.ts';
+import { actionText, answerText, placeOf } from '../experiment/sentences.ts';
+import './figures.css';
+
+const words = dictionary({
+  en: {
+    waits: 'waiting…',
+    write: (count: number) => (count === 1 ? '1 copy' : `${count} copies`),
+    read: (count: number) => (count === 1 ? '1 replica' : `${count} replicas`),
+  },
+  ko: {
+    waits: '기다리는 중…',
+    write: (count: number) => `사본 ${count}개`,
+    read: (count: number) => `복제본 ${count}곳`,
+  },
+});
+
+const signs = {
+  ok: [Check, 'good'],
+  refused: [X, 'bad'],
+  conflict: [X, 'bad'],
+  partial: [CircleHelp, 'warn'],
+  unknown: [CircleHelp, 'warn'],
+  silence: [CircleHelp, 'warn'],
+} as const;
+
+export interface FigureProps {
+  readonly experiment: Experiment;
+  readonly state: ClusterState;
+  readonly place: Place;
+}
+
+export function Portrait({ name }: { name: string }) {
+  return (
+    <div class="lab-portrait" data-plug>
+      <UserRound aria-hidden="true" />
+      <b>{name}</b>
+    </div>
+  );
+}
+
+export function PersonFigure(props: FigureProps) {
+  const name = nameOf(props.place.name);
+  return (
+    <section class="lab-person" aria-label={name}>
+      <Portrait name={name} />
+      <Bubble {...props} />
+    </section>
+  );
+}
+
+export function Bubble({ experiment, state, place }: FigureProps) {
+  const { events, setup } = experiment.run.value;
+  const answer = state.answers[place.name];
+  const open = state.waiting
+    .map((id) => events[id] as HappeningOf<'acted'>)
+    .findLast(({ action }) => placeOf(action) === place.name);
+  if (open && open.id > (answer?.asked ?? -1)) {
+    return (
+      <button type="button" class="lab-bubble" onClick={() => experiment.explain(open.id)}>
+        <b>
+          <Hourglass aria-hidden="true" /> {actionText(open.action)}
+        </b>
+        <small>{words().waits}</small>
+      </button>
+    );
+  }
+  if (!answer) return null;
+  const { copies, request, event, asked } = answer;
+  const [Sign, tone] = signs[answer.outcome];
+  const nodes = setup.places.filter(({ kind }) => kind === 'node');
+  return (
+    <button type="button" class={`lab-bubble ${tone}`} onClick={() => experiment.explain(event)}>
+      <b>
+        <Sign aria-hidden="true" /> {answerText(answer)}
+      </b>
+      <small>
+        {copies.length > 0 && (
+          <span>
+            {nodes.map(({ name }) => (
+              <i key={name} title={nameOf(name)} data-has={copies.includes(name)} />
+            ))}{' '}
+            {words()[request](copies.length)}
+          </span>
+        )}{' '}
+        <span>{durationText(events[event]!.at - events[asked]!.at)}</span>
+      </small>
+    </button>
+  );
+}

@@ -1,0 +1,95 @@
+/**
+ * The stage has three layers: wires as SVG, figures as HTML that a screen reader can read, and messages on a canvas.
+ * The browser lays the figures out on a floor of fixed width. The other layers follow their boxes, and the floor is scaled to fit.
+ */
+
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Place } from '../../../simulation/laboratory/setup.ts';
+import { useSize } from '../../diagram/size.ts';
+import type { Player } from '../theatre/player.ts';
+import { isStacked } from './media.ts';
+import { Messages } from './messages.tsx';
+import type { Boxes } from './routes.ts';
+import { facingRegions, seatsOf } from './seats.ts';
+import { type Faults, Wires, wiresOf } from './wires.tsx';
+import './stage.css';
+
+interface StageProps {
+  readonly player: Player;
+  readonly places: readonly Place[];
+  readonly faults?: Faults;
+  readonly figure: (place: Place) => ComponentChildren;
+}
+
+export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {} } }: StageProps) {
+  const frame = useRef<HTMLDivElement>(null);
+  const floor = useRef<HTMLDivElement>(null);
+  const room = useSize(frame);
+  const [{ boxes, height }, setLayout] = useState<Layout>({ boxes: new Map(), height: 0 });
+  useLayoutEffect(() => {
+    const next = measure(floor.current!);
+    if (JSON.stringify([next.height, ...next.boxes]) !== JSON.stringify([height, ...boxes])) setLayout(next);
+  });
+
+  const { arrows } = player.chart.value;
+  const wires = useMemo(() => wiresOf(places, arrows), [places, arrows]);
+  const isNarrow = room.width < 600;
+  const width = isNarrow ? 390 : 1_000;
+  const zoom = Math.min(room.width / width, isStacked.value ? Infinity : room.height / height);
+  const isMeasured = height > 0 && zoom > 0;
+  return (
+    <div class="lab-stage" ref={frame} style={{ height: isStacked.value ? height * zoom : undefined }}>
+      <div
+        class="lab-floor"
+        ref={floor}
+        data-narrow={isNarrow}
+        data-regions={facingRegions(places).length}
+        style={{ width, scale: String(zoom) }}
+      >
+        {isMeasured && <Wires places={places} wires={wires} boxes={boxes} faults={faults} />}
+        {seatsOf(places, isNarrow).map(({ place, row, x, width }) => (
+          <div
+            key={place.name}
+            class="lab-seat"
+            data-place={place.name}
+            style={{ gridRow: String(row + 1), width: `${width}%`, left: `${x - width / 2}%` }}
+          >
+            {figure(place)}
+          </div>
+        ))}
+        {isMeasured && (
+          <Messages
+            player={player}
+            boxes={boxes}
+            width={width}
+            height={height}
+            density={zoom * devicePixelRatio}
+          />
+        )}
+      </div>
+    </div>
+  );
+}
+
+interface Layout {
+  readonly boxes: Boxes;
+  readonly height: number;
+}
+
+/** Wires end at the element of a figure that has `data-plug`. */
+function measure(floor: HTMLElement): Layout {
+  const boxes = [...floor.querySelectorAll<HTMLElement>('.lab-seat')].map((seat) => {
+    const {
+      offsetLeft,
+      offsetTop,
+      offsetWidth: width,
+      offsetHeight: height,
+    } = seat.querySelector<HTMLElement>('[data-plug]')!;
+    return [
+      seat.dataset.place!,
+      { x: seat.offsetLeft + offsetLeft, y: seat.offsetTop + offsetTop, width, height },
+    ] as const;
+  });
+  return { boxes: new Map(boxes), height: floor.offsetHeight };
+}
