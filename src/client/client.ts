@@ -1,10 +1,11 @@
 /**
  * The typed client: one fetch-based module for browsers and Node, for Tercet and anything else that speaks CouchDB. It finds a
- * node, repeats what is safe to repeat, and says what happened. For offline storage and two-way sync, use PouchDB.
+ * node, repeats what is safe to repeat, and says what happened. For offline storage and two-way sync, use `tercet/device`.
  */
 
 import { Calls } from './calls.ts';
 import { hasStatus } from './client-errors.ts';
+import { creationBody } from './creation.ts';
 import { DatabaseClient, type Shared } from './database-client.ts';
 import { HttpRequests } from './http-requests.ts';
 import { News } from './news.ts';
@@ -92,11 +93,7 @@ export class TercetClient {
     options: Settings & Call & { readonly ifAbsent?: boolean } = {},
   ): Promise<void> {
     const { deadlineMs, ifAbsent, signal, ...settings } = options;
-    const entries = Object.entries(settings).map(([key, value]) => [
-      key.replace(/[A-Z]/g, '_$&').toLowerCase(),
-      value,
-    ]);
-    const body = entries.length === 0 ? undefined : { replication: Object.fromEntries(entries) };
+    const body = creationBody(settings);
     try {
       await this.#calls.json({
         method: 'PUT',

@@ -1,8 +1,8 @@
 /** The client's requests over HTTP: URLs, credentials, JSON in and out, failures as errors. */
 
 import { writeJsonText } from '../document/json-text.ts';
+import { readStoredJson } from '../document/stored-json.ts';
 import { ConflictError, RequestError } from './client-errors.ts';
-import { parseExactly } from './exact-json.ts';
 
 /** Whether a browser runs this code, in a page or in one of its workers. */
 export const isInPage = 'isSecureContext' in globalThis;
@@ -50,7 +50,7 @@ export class HttpRequests {
   }
 
   parse(text: string): unknown {
-    return this.#exactNumbers ? parseExactly(text) : JSON.parse(text);
+    return this.#exactNumbers ? readStoredJson(text) : JSON.parse(text);
   }
 
   stringify(body: object): string {
@@ -111,7 +111,7 @@ function queryText(query: NonNullable<RequestOptions['query']>): string {
   return members.length === 0 ? '' : `?${members.join('&')}`;
 }
 
-function basic(name: string, password: string): string {
+export function basic(name: string, password: string): string {
   const bytes = new TextEncoder().encode(`${name}:${password}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;
 }

@@ -4,7 +4,10 @@ let lastTime = 0;
 
 /** Pages without TLS lack `crypto.randomUUID`. */
 export function randomHex(bytes = 16): string {
-  const values = crypto.getRandomValues(new Uint8Array(bytes));
+  return hexOf(crypto.getRandomValues(new Uint8Array(bytes)));
+}
+
+export function hexOf(values: Uint8Array): string {
   return Array.from(values, (value) => value.toString(16).padStart(2, '0')).join('');
 }
 

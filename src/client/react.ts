@@ -15,7 +15,7 @@ export interface Live<Body> {
  * @example const { documents, error } = useLive(tasks, { selector: { done: false } });
  */
 export function useLive<Body extends object>(
-  database: Database<Body>,
+  database: Pick<Database<Body>, 'key' | 'live'>,
   query: Query<NoInfer<Body>>,
 ): Live<Body> {
   const key = database.key + JSON.stringify(query);

@@ -1,6 +1,6 @@
 /**
  * SHA-256 (FIPS 180-4) in plain JavaScript. A browser's own implementation answers with a promise, and the cores of
- * replication do not wait. They digest only short inputs, for which this one is quick enough.
+ * replication do not wait. Pages without TLS have no other one.
  */
 
 import type { Digest } from '../document/revision.ts';
@@ -13,11 +13,13 @@ const blockBytes = 64;
 const lengthBytes = 8;
 
 /** SHA-256 cut to 128 bits, as 32 lowercase hex digits. Nodes use the same digest. */
-export const digest128: Digest = (bytes, behind) =>
-  sha256Words(withPadding(bytes, behind))
-    .slice(0, 4)
+export const digest128: Digest = (bytes, behind) => sha256Hex(bytes, behind).slice(0, 32);
+
+export function sha256Hex(bytes: Uint8Array, behind: Uint8Array = new Uint8Array()): string {
+  return sha256Words(withPadding(bytes, behind))
     .map((word) => (word >>> 0).toString(16).padStart(8, '0'))
     .join('');
+}
 
 function sha256Words(padded: DataView): number[] {
   const schedule = new Int32Array(64);
@@ -57,7 +59,14 @@ function afterBlock(state: readonly number[], w: Int32Array): number[] {
     const sum1 = rotated(e, 6) ^ rotated(e, 11) ^ rotated(e, 25);
     const sum0 = rotated(a, 2) ^ rotated(a, 13) ^ rotated(a, 22);
     const first = (h + sum1 + choice + roundConstants[t]! + w[t]!) | 0;
-    [h, g, f, e, d, c, b, a] = [g, f, e, (d + first) | 0, c, b, a, (first + sum0 + majority) | 0];
+    h = g;
+    g = f;
+    f = e;
+    e = (d + first) | 0;
+    d = c;
+    c = b;
+    b = a;
+    a = (first + sum0 + majority) | 0;
   }
   return [a, b, c, d, e, f, g, h].map((word, index) => (word + state[index]!) | 0);
 }

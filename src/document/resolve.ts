@@ -21,7 +21,6 @@
 
 import { canonicalJson } from './canonical-json.ts';
 import type { AttachmentStub } from './document.ts';
-import { readJsonText } from './json-text.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
 import type { Ancestry } from './merged-text.ts';
 import {
@@ -34,6 +33,7 @@ import {
 } from './revision.ts';
 import { indexOfRevision, type RevisionGraph } from './revision-graph.ts';
 import { authorOf, compareStamps, type Stamp } from './stamp.ts';
+import { readStoredJson } from './stored-json.ts';
 import type { TextRule } from './text-rule.ts';
 import { compareLeaves } from './winner.ts';
 
@@ -79,6 +79,7 @@ export type MergeBase =
  */
 const depthMax = Number.MAX_SAFE_INTEGER;
 const absent = Symbol('absent');
+const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
 /** @param leaves all leaves of the graph, including tombstones, in any order */
@@ -319,7 +320,7 @@ function textOf(value: unknown): string | undefined {
 }
 
 function parsed(body: Uint8Array): JsonObject {
-  return readJsonText(body) as JsonObject;
+  return readStoredJson(decoder.decode(body));
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { readJsonText, writeJsonText } from '../document/json-text.ts';
-import { parseExactly } from './exact-json.ts';
+import { readJsonText, writeJsonText } from './json-text.ts';
+import { readStoredJson } from './stored-json.ts';
 
 it("reads what the nodes' reader does", () => {
   const awkward = fc.constantFrom(
@@ -13,7 +13,7 @@ it("reads what the nodes' reader does", () => {
   fc.assert(
     fc.property(fc.array(fc.oneof(fc.json(), fc.bigInt().map(String), awkward)), (values) => {
       const text = `[${values.join()}]`;
-      expect(writeJsonText(parseExactly(text))).toBe(writeJsonText(readJsonText(Buffer.from(text))));
+      expect(writeJsonText(readStoredJson(text))).toBe(writeJsonText(readJsonText(Buffer.from(text))));
     }),
   );
 });
