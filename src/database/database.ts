@@ -2,6 +2,7 @@
 
 import { limits } from '../config.ts';
 import type { Revision } from '../document/revision.ts';
+import type { SyncedDocument } from '../document/synced-document.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { chapterAt, isWithin } from '../replication/chapters.ts';
 import type { Position } from '../replication/position.ts';
@@ -61,6 +62,7 @@ import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
 import { mayShowChange, mayShowPlace } from './shown-changes.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
+import { readSynced } from './synced-reads.ts';
 import type { Transaction } from './transaction.ts';
 import type { Counters, TurnContext, TurnResult } from './turn.ts';
 import { NO_COUNTS, Turn } from './turn.ts';
@@ -152,6 +154,12 @@ export class Database {
   read(id: string, options: ReadOptions = {}): ReadOutcome {
     this.#mustExist();
     return readDocument(this.#context, id, options);
+  }
+
+  /** The document in the form for devices. @param generations the length of its history; all of it by default */
+  readSynced(id: string, generations?: number): SyncedDocument {
+    this.#mustExist();
+    return readSynced(this.#context, id, generations);
   }
 
   /**

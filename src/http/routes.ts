@@ -23,6 +23,7 @@ import { allDatabases, databasesInfo, databaseUpdates } from './endpoints/databa
 import { readDocument } from './endpoints/document-reading.ts';
 import { copyDocument, deleteDocument, postDocument, putDocument } from './endpoints/document-writing.ts';
 import { hearGraves } from './endpoints/graves.ts';
+import { mayWrite } from './endpoints/may-write.ts';
 import { metrics } from './endpoints/metrics.ts';
 import { news } from './endpoints/news.ts';
 import { changeNode, showNode } from './endpoints/node-info.ts';
@@ -46,6 +47,7 @@ import {
   showSecurity,
 } from './endpoints/settings.ts';
 import { signUp } from './endpoints/sign-up.ts';
+import { sync } from './endpoints/sync.ts';
 import { transact } from './endpoints/transactions.ts';
 import { describeViews, queryView, refuseTemporaryView } from './endpoints/views.ts';
 import type { Exchange } from './exchange/exchange.ts';
@@ -177,6 +179,8 @@ export const routes: Routes = {
     ['_design_docs', lists('design')],
     ['_local_docs', lists('local')],
     ['_changes', database('list', { GET: changes, POST: changes })],
+    ['_sync', database('list', { POST: sync })],
+    ['_may_write', database('list', { POST: mayWrite })],
     ['_bulk_docs', database('document', { POST: writeBulk })],
     ['_transact', database('list', { POST: transact })],
     ['_bulk_get', database('document', { POST: readBulk })],

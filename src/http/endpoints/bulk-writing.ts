@@ -6,6 +6,7 @@ import type { AttachmentEdit, DocumentEdit, EditOutcome } from '../../database/m
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';
+import { insertFromDevice, parseDevice, type SendingDevice } from '../devices/device-writes.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import {
@@ -79,6 +80,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
   const newEdits = member(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
   if (!newEdits) requireReplicatedWrite(exchange, database);
+  const device = newEdits ? undefined : parseDevice(exchange, member(body, 'device'));
   const rows: Row[] = [];
   for (const value of documents) {
     const making = longBody(exchange, value);
@@ -91,7 +93,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     sendJson(exchange, 417, rows.map(notTogether));
     return;
   }
-  const results = await writeRows(exchange, database, { rows, newEdits });
+  const results = await writeRows(exchange, database, { rows, newEdits }, device);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents) : undefined;
   sendJson(
@@ -111,6 +113,7 @@ async function writeRows(
   exchange: Exchange,
   database: Database,
   { rows, newEdits }: { readonly rows: readonly Row[]; readonly newEdits: boolean },
+  device: SendingDevice | undefined,
 ): Promise<RowResult[]> {
   const prepared: Prepared[] = new Array(rows.length);
   const preparing = new SideBySide(storedTogetherBytes);
@@ -128,7 +131,9 @@ async function writeRows(
       if (turn !== undefined) await turn;
     }
     await preparing.allDone();
-    return newEdits ? await edit(exchange, database, prepared) : await insert(exchange, database, prepared);
+    return newEdits
+      ? await edit(exchange, database, prepared)
+      : await insert(exchange, database, prepared, device);
   } catch (cause) {
     await preparing.allDone().catch(() => undefined);
     // `_local` documents are written before all others, so the request may have changed something already.
@@ -241,6 +246,7 @@ async function insert(
   exchange: Exchange,
   database: Database,
   prepared: readonly Prepared[],
+  device: SendingDevice | undefined,
 ): Promise<RowResult[]> {
   const failed: RowResult[] = [];
   const revisions = prepared.flatMap((row) => {
@@ -248,9 +254,12 @@ async function insert(
     if (row.result.kind === 'failed') failed.push(row.result);
     return [];
   });
-  return revisions.length === 0
-    ? failed
-    : [...failed, ...(await database.insert(revisions, exchange.writeOptions))];
+  if (revisions.length === 0) return failed;
+  const inserting =
+    device === undefined
+      ? database.insert(revisions, exchange.writeOptions)
+      : insertFromDevice(exchange, database, device, revisions);
+  return [...failed, ...(await inserting)];
 }
 
 /** The revision of each document that names one, so that a replicator's log can say which revision was refused. */

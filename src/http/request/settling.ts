@@ -28,6 +28,8 @@ const readingPosts: ReadonlySet<string> = new Set([
   '_design_docs',
   '_local_docs',
   '_changes',
+  '_sync',
+  '_may_write',
   '_bulk_get',
   '_revs_diff',
   '_missing_revs',

@@ -1,0 +1,70 @@
+/**
+ * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","parents":{"3-d":["2-c","2-b"]}}`. It stands beside the
+ * documents, so that a leader of an earlier release still takes them.
+ */
+
+import type { Database } from '../../database/database.ts';
+import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
+import { digestOf, generationOf, parseRevision, type Revision } from '../../document/revision.ts';
+import { stampedAuthor } from '../../document/stamp.ts';
+import { derivedTombstone } from '../../document/tree-projection.ts';
+import { failure } from '../../errors.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { isLogged } from '../../strategies.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { asObject, member } from '../input/json-guard.ts';
+import { requireDeviceUser } from './device-user.ts';
+
+export interface SendingDevice {
+  readonly user: string | undefined;
+  /** All parents of each merge. */
+  readonly parents: ReadonlyMap<string, readonly Revision[]>;
+}
+
+const parentsMax = 1_000;
+const emptyBody = Buffer.from('{}');
+
+/** @throws TercetError `bad_request`, `unauthorized` */
+export function parseDevice(exchange: Exchange, value: unknown): SendingDevice | undefined {
+  if (value === undefined) return undefined;
+  const device = asObject(value, '`device` must be an object.');
+  requireDeviceUser(exchange, device);
+  const author = member(device, 'author');
+  const merges = Object.entries(asObject(member(device, 'parents') ?? {}, '`parents` must be an object.'));
+  return {
+    user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
+    parents: new Map(merges.map(([revision, parents]) => [revision, parseParents(parents)])),
+  };
+}
+
+function parseParents(value: unknown): readonly Revision[] {
+  const isRevision = (each: unknown) => typeof each === 'string' && parseRevision(each) !== undefined;
+  if (Array.isArray(value) && value.length <= parentsMax && value.every(isRevision)) return value;
+  throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
+}
+
+/** Like `database.insert`. The revisions get a stamp in every strategy, so that a conflict can name its people. */
+export async function insertFromDevice(
+  { services, writeOptions }: Exchange,
+  database: Database,
+  { parents, user }: SendingDevice,
+  revisions: readonly ReplicatedRevision[],
+): Promise<EditOutcome[]> {
+  const node = stampedAuthor({ node: services.node.name, user, isBringer: true });
+  const stamp = { ms: Date.now(), counter: 0, node };
+  const whole = revisions.map((each) => ({ ...each, stamp, parents: parents.get(each.revision) }));
+  const failed = await database.insert(whole, writeOptions);
+  if (!isLogged(services.databases.replication(database.name))) return failed;
+  // The log names one parent of a revision. The other sides end only once their merge has been taken.
+  const refused = new Set(failed.map(({ id }) => id));
+  const ends = whole.filter(({ id }) => !refused.has(id)).flatMap(endsOfSides);
+  return ends.length === 0 ? failed : [...failed, ...(await database.insert(ends, writeOptions))];
+}
+
+function endsOfSides({ id, parents = [] }: ReplicatedRevision): ReplicatedRevision[] {
+  return parents.slice(1).map((side) => {
+    const revision = derivedTombstone(side, digest128);
+    const path = { start: generationOf(revision), ids: [digestOf(revision), digestOf(side)] };
+    return { id, revision, path, deleted: true, attachments: [], body: emptyBody };
+  });
+}

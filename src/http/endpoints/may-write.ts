@@ -1,0 +1,25 @@
+/** `POST /{db}/_may_write`: whether the database would take `doc` as the next revision of its document. Nothing is written. */
+
+import type { Database } from '../../database/database.ts';
+import { requireDeviceUser } from '../devices/device-user.ts';
+import { ascendingId } from '../documents/ascending-ids.ts';
+import { documentEdit, parseIncoming } from '../documents/document-input.ts';
+import { readJsonObject } from '../exchange/body.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+import { sendJson } from '../exchange/respond.ts';
+import { member } from '../input/json-guard.ts';
+import { requireDocumentWrite } from '../request/gate.ts';
+
+export async function mayWrite(exchange: Exchange, database: Database): Promise<void> {
+  const body = await readJsonObject(exchange);
+  requireDeviceUser(exchange, body);
+  const parsed = parseIncoming(exchange, member(body, 'doc'));
+  const id = parsed.id ?? ascendingId();
+  requireDocumentWrite(exchange, database, id);
+  const read = database.read(id);
+  const present = read.kind === 'found' ? read.document : undefined;
+  const kept = present?.attachments.map(({ name }) => ({ kind: 'keep' as const, name })) ?? [];
+  const refusal = await database.refusalOf(documentEdit(exchange, { id, parsed }, present?.revision, kept));
+  if (refusal !== undefined && refusal.status >= 500) throw refusal;
+  sendJson(exchange, 200, { allowed: refusal === undefined, reason: refusal?.reason });
+}
