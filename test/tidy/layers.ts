@@ -141,7 +141,18 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/documents',
   ],
   'http/views': ['document', 'database', 'services', 'http/input', 'http/mango'],
+  'http/devices': [
+    'document',
+    'runtime',
+    'database',
+    'services',
+    'http/input',
+    'http/exchange',
+    'http/request',
+  ],
   'http/endpoints': [
+    'query',
+    'http/devices',
     'document',
     'runtime',
     'store',
@@ -237,6 +248,28 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'multi-leader/core',
     'multi-leader',
   ],
+  'device/core': ['document'],
+  'device/ports': ['client', 'device/core'],
+  'device/storage': ['document', 'client', 'device/core', 'device/ports'],
+  'device/sync': ['document', 'client', 'device/core', 'device/ports', 'device/storage'],
+  'device/database': [
+    'document',
+    'query',
+    'client',
+    'device/core',
+    'device/ports',
+    'device/storage',
+    'device/sync',
+  ],
+  device: [
+    'query',
+    'client',
+    'device/core',
+    'device/ports',
+    'device/storage',
+    'device/sync',
+    'device/database',
+  ],
   'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
   overview: ['overview/core', 'runtime', 'store', 'services', 'peers'],
@@ -267,10 +300,15 @@ export const pureFolders: readonly string[] = [
   'leaderless/core',
   'overview/core',
   'traces/core',
+  'device/core',
 ];
 
 /** Runs in browsers too: no Node modules. */
-export const browserFolders: readonly string[] = [...pureFolders, 'client'];
+export const browserFolders: readonly string[] = [
+  ...pureFolders,
+  'client',
+  ...Object.keys(mayImport).filter((folder) => folder.startsWith('device')),
+];
 
 /** The only homes of packages that hide behind a port. */
 export const packageHomes: Readonly<Record<string, string>> = { 'classic-level': 'store' };

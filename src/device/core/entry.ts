@@ -1,0 +1,131 @@
+/**
+ * Everything that a device knows of one document. The other files of this folder make one entry from another.
+ *
+ * Invariants:
+ * 1. Every live leaf has a version.
+ * 2. A revision that was made here stays in `unsent` until a node has it, or until it is in `refused`.
+ * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
+ */
+
+import { stem, withoutRevisions } from '../../document/graph-trimming.ts';
+import type { Digest, Revision } from '../../document/revision.ts';
+import type { RevisionGraph, RevisionNode } from '../../document/revision-graph.ts';
+import { latestLeavesOf } from '../../document/revision-path.ts';
+import {
+  baseOfSides,
+  readHistory,
+  type SyncedDocument,
+  sidesOf,
+  type Version,
+  writeHistory,
+} from '../../document/synced-document.ts';
+import type { TextRule } from '../../document/text-rule.ts';
+
+export interface HeldVersion extends Version {
+  readonly isOwn?: boolean | undefined;
+  /** The draft that made it. */
+  readonly draft?: string | undefined;
+  /** No node can know it, so the next save of its draft may replace it. */
+  readonly isReplaceable?: boolean | undefined;
+}
+
+export interface RefusedVersion extends HeldVersion {
+  readonly deleted: boolean;
+  /** The newest ancestor that a node has. */
+  readonly base: Revision | undefined;
+  readonly error: string;
+  readonly reason: string;
+}
+
+export interface Entry extends SyncedDocument {
+  readonly versions: readonly HeldVersion[];
+  readonly unsent?: readonly Revision[] | undefined;
+  readonly refused?: readonly RefusedVersion[] | undefined;
+  /** The device has to ask a node for the whole document. */
+  readonly isStale?: boolean | undefined;
+  /** The latest drafts, each with the number of its last save. */
+  readonly saves?: readonly (readonly [draft: string, number: number])[] | undefined;
+  /** The place of its last change on this device. */
+  readonly sequence?: number;
+}
+
+/** The circumstances of a change. */
+export interface Writing {
+  readonly digest: Digest;
+  readonly rule: 'merge' | TextRule | undefined;
+  readonly user: string | undefined;
+  readonly ms: number;
+  /** Differs between all tabs and devices. */
+  readonly writer: string;
+  /** The members of a version in the shape in which the program shows them. */
+  readonly shown?: ((id: string, version: Version) => string) | undefined;
+}
+
+/** As on a node that has the default setting. */
+const revisionsLimit = 1_000;
+/** A side that arrives late often comes from one of the last versions. */
+const recentVersions = 3;
+
+export function versionIn({ versions }: Entry, revision: string | undefined): HeldVersion | undefined {
+  return versions.find(({ rev }) => rev === revision);
+}
+
+export function sidesIn({ sides, versions }: Entry): readonly HeldVersion[] {
+  return versions.slice(0, sides);
+}
+
+/** The side on which a person goes on who saw this revision: one that came from it, and the own one if there are several. */
+export function sideAfter(entry: Entry, seen: string | undefined): HeldVersion | undefined {
+  const sides = sidesIn(entry);
+  const heirs = sides.length > 1 && seen ? latestLeavesOf(readHistory(entry.history), seen as Revision) : [];
+  const following = sides.filter(({ rev }) => heirs.some(({ revision }) => revision === rev));
+  const choice = following.length > 0 ? following : sides;
+  return choice.find(({ isOwn }) => isOwn) ?? choice[0];
+}
+
+export function isUnsent(entry: Entry): boolean {
+  return Boolean(entry.unsent?.length);
+}
+
+/** Whether the device has the only copy of an edit. */
+export function isIrreplaceable(entry: Entry): boolean {
+  return isUnsent(entry) || Boolean(entry.refused?.length);
+}
+
+/** The unsent revisions that a node needs with their content, oldest first. The others are only names in their paths. */
+export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: Entry): RevisionNode[] {
+  const own = new Set(unsent);
+  const needed = new Set(leaves.map(({ revision }) => revision));
+  for (const { parents, revision } of nodes)
+    if (parents.length > 1) for (const each of [revision, ...parents]) needed.add(each);
+  return nodes.filter(({ revision }) => own.has(revision) && needed.has(revision)).reverse();
+}
+
+/** The entry with another graph, and with only the versions that it needs. Of two versions of one revision the later one counts. */
+export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
+  const known = new Map(entry.versions.map((version) => [version.rev, version]));
+  const own = new Set(entry.unsent);
+  const unreadable = sidesOf(grown).filter((side) => !known.has(side));
+  const graph = stem(withoutRevisions(grown, unreadable), revisionsLimit + own.size);
+  const sides = sidesOf(graph);
+  const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
+  const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
+  const kept = new Set([
+    ...sides,
+    ...baseOfSides(graph),
+    ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
+    ...[...revisionsToSend(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
+  ]);
+  return {
+    ...entry,
+    history: writeHistory(graph.nodes),
+    sides: sides.length,
+    versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
+    unsent: unsent.length > 0 ? unsent.map(({ revision }) => revision) : undefined,
+  };
+}
+
+/** The entry without the revisions that the nodes have. */
+export function forgotten({ id, refused, saves }: Entry): Entry {
+  return { id, history: '', sides: 0, versions: [], refused, saves };
+}

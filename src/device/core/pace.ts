@@ -1,0 +1,91 @@
+/**
+ * Decides when a device pulls and when it pushes. One of the two runs at a time, and they take turns, so an edit does not wait for
+ * the end of a first sync.
+ *
+ * Invariants:
+ * 1. A wish is cleared when its work begins, so a wish that arises during the work is kept.
+ * 2. Work that fails is wished again. It rests until `wake`.
+ */
+
+export type Work = 'pull' | 'push';
+
+export interface Trouble {
+  readonly state: 'offline' | 'signed-out' | 'denied' | 'full';
+  readonly reason: string;
+}
+
+interface Lane {
+  readonly isWished: boolean;
+  readonly isResting?: boolean;
+  readonly trouble?: Trouble | undefined;
+}
+
+export interface Pace extends Readonly<Record<Work, Lane>> {
+  readonly running?: Work | undefined;
+  readonly last?: Work;
+  readonly failures: number;
+}
+
+export type PaceEvent =
+  | { readonly kind: 'wish'; readonly work: Work }
+  | { readonly kind: 'ended'; readonly trouble?: Trouble }
+  /** The pause is over, the network is back, or the person has signed in. */
+  | { readonly kind: 'wake' };
+
+export interface PaceStep {
+  readonly pace: Pace;
+  readonly start?: Work | undefined;
+  readonly wakeAfterMs?: number | undefined;
+}
+
+export const firstPace: Pace = { pull: { isWished: true }, push: { isWished: true }, failures: 0 };
+
+const pauseMsMin = 100;
+const pauseMsMax = 5_000;
+
+export function stepPace(before: Pace, event: PaceEvent): PaceStep {
+  const pace = recorded(before, event);
+  // Wrong credentials are not tried again by themselves: the node would lock the person out.
+  const mayPass = event.kind === 'ended' && event.trouble && event.trouble.state !== 'signed-out';
+  const wakeAfterMs = mayPass ? Math.min(pauseMsMax, pauseMsMin * 2 ** before.failures) : undefined;
+  const start = nextWork(pace);
+  if (start === undefined) return { pace, wakeAfterMs };
+  return {
+    pace: { ...pace, running: start, [start]: { ...pace[start], isWished: false } },
+    start,
+    wakeAfterMs,
+  };
+}
+
+function recorded(pace: Pace, event: PaceEvent): Pace {
+  switch (event.kind) {
+    case 'wish':
+      return { ...pace, [event.work]: { ...pace[event.work], isWished: true } };
+    case 'wake':
+      return {
+        ...pace,
+        pull: { ...pace.pull, isWished: true, isResting: false },
+        push: { ...pace.push, isResting: false },
+      };
+    case 'ended': {
+      const { trouble } = event;
+      const last = pace.running!;
+      const lane = trouble ? { isWished: true, isResting: true, trouble } : { isWished: pace[last].isWished };
+      const next = { ...pace, running: undefined, last, [last]: lane };
+      return { ...next, failures: troubleOf(next) ? pace.failures + Number(Boolean(trouble)) : 0 };
+    }
+  }
+}
+
+function nextWork({ last, pull, push, running }: Pace): Work | undefined {
+  if (running) return undefined;
+  const mayPull = pull.isWished && !pull.isResting;
+  // An offer seals the saves of drafts, so none is made while no node answers.
+  const mayPush = push.isWished && !push.isResting && (pull.trouble?.state ?? 'full') === 'full';
+  if (mayPush && (last === 'pull' || !mayPull)) return 'push';
+  return mayPull ? 'pull' : undefined;
+}
+
+export function troubleOf({ pull, push }: Pace): Trouble | undefined {
+  return pull.trouble ?? push.trouble;
+}

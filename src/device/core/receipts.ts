@@ -1,0 +1,54 @@
+/**
+ * The revisions that the present node took in its last minute of writes. It may fail before it has passed them on, so the device
+ * offers them to the next node, too. And while the device stays, that node needs no path beyond them.
+ */
+
+import { digestOf, type Revision } from '../../document/revision.ts';
+import { type Offer, unsentAgain } from './offers.ts';
+import type { Change, Pages } from './pages.ts';
+
+const keptMs = 60_000;
+const revisionsMax = 100;
+/** Behind one address there may be several nodes, of which one lags a little. */
+const spareAncestors = 100;
+
+export class Receipts {
+  #node: string | undefined;
+  readonly #taken = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
+
+  add(offers: readonly Offer[], ms: number): void {
+    const all = this.#taken;
+    for (const { id, revisions } of offers) {
+      const earlier = all.get(id)?.revisions.slice(-revisionsMax) ?? [];
+      all.delete(id);
+      all.set(id, { revisions: [...earlier, ...revisions.map(({ rev }) => rev)], ms });
+    }
+    for (const [id, receipt] of all) {
+      if (receipt.ms > ms - keptMs) break;
+      all.delete(id);
+    }
+  }
+
+  /** The change that is due before {@link moveTo} this node, if there is one. */
+  doubted(node: string | undefined): ((pages: Pages) => Change) | undefined {
+    if (node === this.#node || this.#taken.size === 0) return undefined;
+    return (pages) => ({
+      entries: [...this.#taken].map(([id, { revisions }]) => unsentAgain(pages.entry(id), revisions)),
+    });
+  }
+
+  moveTo(node: string | undefined): void {
+    if (node !== this.#node) this.#taken.clear();
+    this.#node = node;
+  }
+
+  shortened(offer: Offer): Offer {
+    const known = this.#taken.get(offer.id)?.revisions.at(-1);
+    const revisions = offer.revisions.map((revision) => {
+      const { ids, start } = revision.path;
+      const at = known ? ids.indexOf(digestOf(known)) : -1;
+      return at < 0 ? revision : { ...revision, path: { start, ids: ids.slice(0, at + spareAncestors) } };
+    });
+    return { ...offer, revisions };
+  }
+}

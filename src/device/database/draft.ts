@@ -1,0 +1,140 @@
+/**
+ * A document that a person edits. Changes gather in `value`, become numbered saves, and go into the replica one after the other.
+ * `value` follows the replica only while nothing is unsaved, so no typed letter is ever replaced.
+ */
+
+import { randomHex } from '../../client/random-names.ts';
+import type { Id } from '../../client/shapes.ts';
+import { onAbort } from '../../client/waiting.ts';
+import type { Revision } from '../../document/revision.ts';
+import { sideAfter } from '../core/entry.ts';
+import { type Save, save } from '../core/saves.ts';
+import { onPage } from '../ports/browser.ts';
+import { Listeners } from '../ports/listeners.ts';
+import type { Draft } from '../ports/shapes.ts';
+import type { Replica } from '../storage/replica.ts';
+import { checkedBody } from './input.ts';
+import { noteSaves } from './noted-saves.ts';
+import type { OpenDatabase } from './open-database.ts';
+
+const saveMs = 400;
+
+export class OpenDraft<Body> extends Listeners implements Draft<Body> {
+  value: (Body & { readonly _id: Id }) | undefined;
+  error: Error | undefined;
+  readonly ready: Promise<void>;
+  readonly #database: OpenDatabase<Body>;
+  readonly #id: Id;
+  readonly #name = randomHex(8);
+  readonly #open = new AbortController();
+  readonly #saves: Save[] = [];
+  #replica: Replica;
+  /** `value` as it was at the last save, and the revision from which it comes. */
+  #seen: this['value'] | undefined;
+  #rev: Revision | undefined;
+  #number = 0;
+  #turn: Promise<unknown>;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(database: OpenDatabase<Body>, id: Id) {
+    super();
+    this.#database = database;
+    this.#id = id;
+    this.#replica = database.link.replica;
+    const { signal } = this.#open;
+    database.flushes.add(this.flush);
+    onAbort(
+      signal,
+      database.subscribe((ids) => ids.includes(id) && this.#follow()),
+    );
+    onPage(['pagehide', 'visibilitychange'], signal, () => this.#note());
+    this.ready = database.loaded().then(() => this.#follow());
+    this.#turn = Promise.allSettled([this.ready]);
+  }
+
+  get isSaved(): boolean {
+    return this.value === this.#seen && this.#saves.length === 0;
+  }
+
+  change(members: Partial<Body>): void {
+    checkedBody(members);
+    if (this.value === undefined) this.#replica = this.#database.link.replica;
+    this.value = { ...this.value, ...members, _id: this.#id } as this['value'];
+    if (this.#timer === undefined) this.#saveInRhythm();
+    this.tell();
+  }
+
+  readonly flush = (): Promise<void> => {
+    const saving = this.#turn.then(() => this.#save());
+    this.#turn = Promise.allSettled([saving]).then(() => undefined);
+    return saving;
+  };
+
+  async close(): Promise<void> {
+    await this.flush();
+    this.#open.abort();
+    this.#database.flushes.delete(this.flush);
+  }
+
+  #saveInRhythm(): void {
+    this.#timer = undefined;
+    if (this.isSaved || this.#database.isClosed) return;
+    this.#timer = setTimeout(() => this.#saveInRhythm(), saveMs);
+    // The save before this one is slow, as when a frozen tab holds the storage.
+    if (this.#saves.length > 0 && !this.error) this.#note();
+    this.flush().catch(this.#replica.options.onFault);
+  }
+
+  async #save(): Promise<void> {
+    if (this.isSaved) return;
+    try {
+      this.#gather();
+      for (const _ of [...this.#saves]) await this.#saveFirst();
+      this.error = undefined;
+    } catch (error) {
+      this.error = error as Error;
+      // One save stands for all that wait, or they would fill the notes.
+      const [first, last] = [this.#saves[0], this.#saves.at(-1)];
+      if (first && last)
+        this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
+      throw error;
+    } finally {
+      noteSaves(this.#replica, this.#name, this.#saves);
+      this.#follow();
+      this.tell();
+    }
+  }
+
+  async #saveFirst(): Promise<void> {
+    const saving = { ...this.#saves[0]!, rev: this.#rev };
+    const saved = await this.#replica.changeEntry(this.#id, (entry, writing) => save(entry, saving, writing));
+    this.#saves.shift();
+    // After a merge the person has not seen that revision yet. A clash of the next save must not replace it.
+    if (!saved.isMerged || this.isSaved) this.#rev = saved.rev;
+  }
+
+  #gather(): void {
+    if (this.value === this.#seen) return;
+    const [seen, wanted] = [checkedBody(this.#seen ?? {}), checkedBody(this.value)];
+    this.#saves.push({ id: this.#id, rev: this.#rev, seen, wanted, step: [this.#name, ++this.#number] });
+    this.#seen = this.value;
+  }
+
+  #note(): void {
+    this.#gather();
+    noteSaves(this.#replica, this.#name, this.#saves);
+  }
+
+  #follow(): void {
+    if (!this.isSaved) return;
+    this.#replica = this.#database.link.replica;
+    const entry = this.#replica.pages.entry(this.#id);
+    const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? sideAfter(entry, this.#rev);
+    const document = side && this.#database.documentOf(this.#id, side);
+    this.#rev = side?.rev;
+    if (JSON.stringify(document) === JSON.stringify(this.value)) return;
+    this.value = document;
+    this.#seen = this.value;
+    this.tell();
+  }
+}

@@ -1,0 +1,49 @@
+/** The port to the place where a device keeps its data. A space is one database of one person. */
+
+import { TercetError } from '../../client/client-errors.ts';
+import type { Page } from '../core/pages.ts';
+
+export interface PageWrite {
+  readonly added: readonly Page[];
+  readonly removed: readonly number[];
+}
+
+export interface PageRange {
+  readonly space: string;
+  readonly from: number;
+  readonly limit: number;
+  /** A `durable` write is on the disk when it ends. A `relaxed` one may be lost with the power, as a whole. */
+  readonly access: 'read' | 'relaxed' | 'durable';
+}
+
+export interface StoredFile {
+  /** The SHA-256 of the content. */
+  readonly hash: string;
+  readonly content: Blob;
+  readonly storedMs: number;
+}
+
+/** Small texts that are written at once, even while a tab closes. */
+export interface Notes {
+  get(key: string): string | undefined;
+  /** Undefined removes the note. */
+  set(key: string, text: string | undefined): void;
+  keys(): Iterable<string>;
+}
+
+/** Writes reject with {@link StorageFullError} when there is no room. */
+export interface DeviceStorage {
+  /** Reads pages in their order, and writes what `decide` makes of them. No other write comes between the two. */
+  pages(range: PageRange, decide: (pages: readonly Page[]) => PageWrite | undefined): Promise<void>;
+  /** All files of the space, or the one with this hash. */
+  files(space: string, hash?: string): Promise<readonly StoredFile[]>;
+  /** Without a file, it removes the one with this hash. */
+  setFile(space: string, hash: string, file?: StoredFile): Promise<void>;
+  readonly notes: Notes;
+}
+
+export class StorageFullError extends TercetError {
+  override readonly name = 'StorageFullError';
+  override readonly message = 'This device has no room left.';
+  readonly writeOutcome = 'did_not_happen';
+}

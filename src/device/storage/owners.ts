@@ -1,0 +1,34 @@
+/** The fate of a replica when a person signs in or out. */
+
+import { adopt } from '../core/arrivals.ts';
+import { isIrreplaceable } from '../core/entry.ts';
+import { hashesIn } from './files.ts';
+import type { Replica } from './replica.ts';
+
+/** Removes everything that the nodes have, too. */
+export async function clear(replica: Replica, isKept = isIrreplaceable): Promise<void> {
+  await replica.change(({ entries }) =>
+    entries.size > 0 ? { isFresh: true, entries: replica.open().filter(isKept) } : undefined,
+  );
+  await replica.files.trim(0, Number.POSITIVE_INFINITY);
+}
+
+/** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */
+export async function handOver({
+  from,
+  to,
+}: {
+  readonly from: Replica;
+  readonly to: Replica;
+}): Promise<void> {
+  await from.catchUp();
+  const entries = from.open().filter(isIrreplaceable);
+  for (const hash of new Set(entries.flatMap(hashesIn))) {
+    const content = await from.files.get(hash);
+    if (content) await to.files.add('', content);
+  }
+  if (entries.length > 0)
+    await to.change((pages) => ({ entries: entries.map((entry) => adopt(pages.entry(entry.id), entry)) }));
+  const handed = new Set(entries);
+  await clear(from, (entry) => isIrreplaceable(entry) && !handed.has(entry));
+}
