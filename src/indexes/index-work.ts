@@ -37,6 +37,7 @@ import {
   revisionIn,
   type StoredDocument,
 } from './questions.ts';
+import { RowCache } from './row-cache.ts';
 import { type EmittedRow, type IndexedDocument, RowIndex, type RowRange } from './row-index.ts';
 import { isOverflow, userReducer } from './user-reducer.ts';
 
@@ -102,6 +103,7 @@ export class IndexWork {
   readonly #limits: FunctionLimits;
   readonly #opened = new Map<number, Opened>();
   readonly #cursors = new Map<number, Cursor>();
+  readonly #cache = new RowCache();
   #lastCursor = 0;
 
   private constructor(
@@ -152,7 +154,10 @@ export class IndexWork {
       case 'rows': {
         const { rows } = this.#indexOf(question.index);
         const { descending, limit, skip = 0 } = question.query;
-        const texts = rows.rows(rangeOf(rows, question.query), { descending, skip });
+        const range = rangeOf(rows, question.query);
+        const items = skip === 0 ? await rows.shortPage(range, { descending, limit }) : undefined;
+        if (items !== undefined) return { items, cursor: undefined };
+        const texts = rows.rows(range, { descending, skip });
         return this.#page({ index: question.index, items: textsOf(texts, limit) });
       }
       case 'groups':
@@ -195,6 +200,7 @@ export class IndexWork {
       this.#level,
       number,
       isRaw ? new SortKeys('raw') : this.#sortKeys,
+      this.#cache,
     );
     return { rows, mapper, reducers: new Map(), sandboxes: [] };
   }

@@ -19,6 +19,7 @@ import type { ReducedRow, Reducer } from '../query/built-in-reduces.ts';
 import { compareValues } from '../query/collation.ts';
 import { groupPrefixEnd, type SortKeys } from '../query/sort-key.ts';
 import type { PlainLevel, PlainSnapshot } from '../store/plain-level.ts';
+import { RowCache, StretchRows } from './row-cache.ts';
 
 /** Rows in a stretch. More rows make the ends of a query slower, and fewer make more stretches. */
 const stretchRows = 64;
@@ -28,6 +29,8 @@ const stretchBytes = 262_144;
 const entriesAtFirst = 125;
 const entriesAtOnceMax = 2_000;
 const bytesAtOnceMax = 131_072;
+/** A longer page is read in one scan, which is quicker than many reads of stretches. */
+const shortPageStretchesMax = 6;
 const kindAt = 4;
 const kinds = { header: 0x68, ofDocument: 0x64, row: 0x72, stretch: 0x73 } as const;
 
@@ -81,13 +84,15 @@ interface StoredHeader<Header> {
 export class RowIndex<Header> {
   readonly #level: PlainLevel;
   readonly #sortKeys: SortKeys;
+  readonly #cache: RowCache;
   readonly #prefix: Buffer;
   #header: StoredHeader<Header> | undefined;
   #stretches: readonly Stretch[] = [];
   /** A write that is under way. Until it ends, stretches and rows may differ. */
   #writing: Promise<void> | undefined;
 
-  private constructor(level: PlainLevel, number: number, sortKeys: SortKeys) {
+  private constructor(level: PlainLevel, number: number, sortKeys: SortKeys, cache: RowCache) {
+    this.#cache = cache;
     this.#level = level;
     this.#sortKeys = sortKeys;
     this.#prefix = Buffer.alloc(kindAt);
@@ -98,8 +103,9 @@ export class RowIndex<Header> {
     level: PlainLevel,
     number: number,
     sortKeys: SortKeys,
+    cache = new RowCache(),
   ): Promise<RowIndex<Header>> {
-    const index = new RowIndex<Header>(level, number, sortKeys);
+    const index = new RowIndex<Header>(level, number, sortKeys, cache);
     const stored = await level.get(index.#key(kinds.header));
     index.#header = stored && (JSON.parse(stored.toString()) as StoredHeader<Header>);
     const found: Stretch[] = [];
@@ -195,6 +201,7 @@ export class RowIndex<Header> {
     });
     const stretches = this.#stretches.map((stretch, place) => {
       if (stretch.summary === undefined || !stale.has(place)) return stretch;
+      this.#cache.forget(stretch);
       batch.put(withKind(stretch.from, kinds.stretch), Buffer.alloc(0));
       return { from: stretch.from, summary: undefined };
     });
@@ -223,6 +230,45 @@ export class RowIndex<Header> {
   ): AsyncIterable<string> {
     const { from: gte, to: lt } = await this.#behind(range, { descending, skip });
     for await (const [, text] of this.#scan({ gte, lt, reverse: descending })) yield text;
+  }
+
+  /**
+   * The texts of the first rows of a range, through the cache. Undefined: they are many, large or in stale stretches, so that
+   * {@link rows} has to read them. Like {@link apply}, it allows one caller at a time.
+   */
+  async shortPage(
+    { from = this.#key(kinds.row), to = this.#end(kinds.row) }: RowRange,
+    {
+      descending,
+      limit = Number.POSITIVE_INFINITY,
+    }: { readonly descending: boolean; readonly limit?: number | undefined },
+  ): Promise<string[] | undefined> {
+    const stretches = this.#stretches;
+    const [first, last] = [stretchOf(from, stretches), stretchOf(to, stretches)];
+    if (Math.min(last - first, limit / stretchRows) >= shortPageStretchesMax) return undefined;
+    const page: string[] = [];
+    let bytes = 0;
+    for (let passed = 0; passed <= last - first && page.length < limit; passed++) {
+      const at = descending ? last - passed : first + passed;
+      if (stretches[at]!.summary === undefined || bytes > stretchBytes) return undefined;
+      const rows = await this.#rowsOf(stretches, at);
+      const texts = rows.between(from, to);
+      page.push(...(descending ? texts.reverse() : texts));
+      bytes += rows.bytes;
+    }
+    return page.slice(0, limit);
+  }
+
+  /** The rows of a stretch that is not stale. */
+  async #rowsOf(stretches: readonly Stretch[], at: number): Promise<StretchRows> {
+    const stretch = stretches[at]!;
+    const known = this.#cache.get(stretch);
+    if (known !== undefined) return known;
+    const rows = new StretchRows();
+    const lt = stretches[at + 1]?.from ?? this.#end(kinds.row);
+    for await (const [key, text] of this.#scan({ gte: stretch.from, lt })) rows.add(key, text);
+    this.#cache.keep(stretch, rows);
+    return rows;
   }
 
   /** The part of a range behind its first rows. Stretches whose rows are counted are passed over as a whole. */
@@ -273,7 +319,8 @@ export class RowIndex<Header> {
       const gte = Buffer.compare(begins, from) < 0 ? from : begins;
       const lt = Buffer.compare(ends, to) > 0 ? to : ends;
       if (Buffer.compare(gte, lt) >= 0) continue;
-      for await (const _ of this.#scan({ gte, lt })) sum += 1;
+      if (summary !== undefined) sum += (await this.#rowsOf(stretches, at)).between(gte, lt).length;
+      else for await (const _ of this.#scan({ gte, lt })) sum += 1;
     }
     return sum;
   }

@@ -1,0 +1,68 @@
+/**
+ * The rows of stretches that queries have read lately, for all indexes of a node. A read from LevelDB goes to another thread and
+ * back, which costs more than the rest of a short query.
+ *
+ * The key is the stretch itself. A change of its rows replaces that object (row-index.ts), so an entry is never out of date.
+ */
+
+/** About the memory of a row beside the characters of its key and text. */
+const rowOverheadBytes = 64;
+
+/** The rows of one stretch, in order. */
+export class StretchRows {
+  /** Each key has one character for each byte, so it sorts as its bytes do, in a fraction of a Buffer's memory. */
+  readonly #keys: string[] = [];
+  readonly #texts: string[] = [];
+  bytes = rowOverheadBytes;
+
+  add(key: Buffer, text: string): void {
+    this.#keys.push(key.toString('latin1'));
+    this.#texts.push(text);
+    this.bytes += key.length + 2 * text.length + rowOverheadBytes;
+  }
+
+  /** The texts of the rows from one key up to, but without, another. */
+  between(from: Buffer, to: Buffer): string[] {
+    return this.#texts.slice(this.#rowsBefore(from), this.#rowsBefore(to));
+  }
+
+  #rowsBefore(bound: Buffer): number {
+    const wanted = bound.toString('latin1');
+    let [low, high] = [0, this.#keys.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#keys[middle]! < wanted) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+export class RowCache {
+  readonly #bytesMax: number;
+  /** The least recently used stretch comes first. */
+  readonly #kept = new Map<object, StretchRows>();
+  #bytes = 0;
+
+  constructor(bytesMax = 32_000_000) {
+    this.#bytesMax = bytesMax;
+  }
+
+  get(stretch: object): StretchRows | undefined {
+    const rows = this.#kept.get(stretch);
+    if (rows !== undefined) this.keep(stretch, rows);
+    return rows;
+  }
+
+  keep(stretch: object, rows: StretchRows): void {
+    this.forget(stretch);
+    this.#kept.set(stretch, rows);
+    this.#bytes += rows.bytes;
+    while (this.#bytes > this.#bytesMax) this.forget(this.#kept.keys().next().value!);
+  }
+
+  forget(stretch: object): void {
+    this.#bytes -= this.#kept.get(stretch)?.bytes ?? 0;
+    this.#kept.delete(stretch);
+  }
+}
