@@ -43,7 +43,14 @@ export interface DriverOptions<Message, Request, Write, Entry, Notice> {
   readonly ports: DriverPorts<Message, Write, Entry, Notice>;
   /** Milliseconds of monotonic time in one tick of the core. */
   readonly tickMs: number;
+  /**
+   * The timer tells this many ticks as one while the core rests: it has had no request, write or notice for a while. Default: 1.
+   */
+  readonly restTicks?: number;
 }
+
+/** A core rests after this many times `restTicks` of quiet. Its short waits, for votes and reads, are over by then. */
+const quietRestsMin = 8;
 
 interface Told<Event, Write> {
   readonly event: Event;
@@ -68,10 +75,14 @@ export class Driver<
   readonly #core: DriverOptions<Message, Request, Write, Entry, Notice>['core'];
   readonly #ports: DriverPorts<Message, Write, Entry, Notice>;
   readonly #tickMs: number;
+  readonly #restTicks: number;
   #events: Told<CoreEvent<Message, Request>, Write>[] = [];
   #isStepping = false;
   #isStopped = false;
   #tick = -1;
+  #busyTick = 0;
+  /** The tick that the timer is set for. */
+  #timerTick = 0;
   #cancelTimer: () => void = () => {};
   #writes: Write[] = [];
   #isPersistBusy = false;
@@ -81,14 +92,20 @@ export class Driver<
   #applying: Applying<Entry>[] = [];
   #isApplyBusy = false;
 
-  constructor({ core, ports, tickMs }: DriverOptions<Message, Request, Write, Entry, Notice>) {
+  constructor({ core, ports, tickMs, restTicks = 1 }: DriverOptions<Message, Request, Write, Entry, Notice>) {
     this.#core = core;
     this.#ports = ports;
     this.#tickMs = tickMs;
+    this.#restTicks = restTicks;
+  }
+
+  get isResting(): boolean {
+    return this.#tick - this.#busyTick >= quietRestsMin * this.#restTicks;
   }
 
   /** Begins to tick. */
   start(): void {
+    this.#busyTick = this.#dueTick();
     this.#drain();
     this.#setTimer();
   }
@@ -141,8 +158,8 @@ export class Driver<
   #stepDueTick(): void {
     const tick = this.#dueTick();
     if (tick <= this.#tick) return;
-    // The timer tells every tick, so the process was stopped during those between.
-    const missed = this.#tick < 0 ? 0 : tick - this.#tick - 1;
+    // The process was stopped for as long as the timer is late.
+    const missed = this.#tick < 0 ? 0 : Math.max(0, tick - Math.max(this.#timerTick, this.#tick + 1));
     this.#tick = tick;
     const diskSilence = Math.floor((this.#ports.diskSilentMs?.() ?? 0) / this.#tickMs);
     this.#step({ kind: 'tick', now: tick, missed, diskSilence, random: this.#ports.random.next() });
@@ -154,18 +171,29 @@ export class Driver<
 
   #setTimer(): void {
     if (this.#isStopped) return;
-    const nextAt = (this.#dueTick() + 1) * this.#tickMs;
-    const delayMs = Math.max(nextAt - this.#ports.clock.monotonic(), 0);
+    const ticks = this.isResting ? this.#restTicks : 1;
+    this.#timerTick = (Math.floor(this.#dueTick() / ticks) + 1) * ticks;
+    // Timers count whole milliseconds, and one that fires before its tick wakes the process in vain.
+    const delayMs = Math.max(Math.ceil(this.#timerTick * this.#tickMs - this.#ports.clock.monotonic()), 0);
+    this.#cancelTimer();
     this.#cancelTimer = this.#ports.clock.after(delayMs, () => {
       this.#drain();
       this.#setTimer();
     });
   }
 
+  #endRest(): void {
+    const wasResting = this.isResting;
+    this.#busyTick = this.#tick;
+    if (wasResting && this.#timerTick > this.#tick + 1) this.#setTimer();
+  }
+
   #step(event: CoreEvent<Message, Request>, write?: Write): void {
+    if (event.kind !== 'tick' && event.kind !== 'received') this.#endRest();
     if (write !== undefined) this.#queue(write);
     for (const effect of this.#core.step(event)) {
       if (this.#isStopped) return;
+      if (effect.kind !== 'send') this.#endRest();
       this.#begin(effect);
     }
     this.#persistNext();

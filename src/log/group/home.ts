@@ -71,7 +71,10 @@ export class GroupHome {
       ask: () => this.desk.read(),
       appliedIndex: () => this.#replica?.appliedIndex ?? 0,
       lineage: () => this.#replica?.raft.lineage ?? 0,
-      hurry: () => options.store.hurry(),
+      hurry: () => {
+        this.#replica?.hurry();
+        options.store.hurry();
+      },
       refusal: () => {
         const { removal } = this.standing();
         return removal && failure('removed_from_cluster', removedText(this.id, removal));

@@ -14,6 +14,8 @@ import { assert } from '../../errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import type { Operation, Store, StoreHealth } from '../../store/store.ts';
+import { ApplyPace } from './apply-pace.ts';
+import { CommitNews } from './commit-news.ts';
 import { Driver, type Settled } from './driver.ts';
 import { DriverLog, type GroupWrite, type ReadLog } from './driver-log.ts';
 import type { CommittedEntry } from './group.ts';
@@ -24,7 +26,7 @@ import { lastIndex } from './raft/log.ts';
 import { forcedAt } from './raft/log-changes.ts';
 import type { RaftMessage } from './raft/messages.ts';
 import { createRaft, mayInstall, raftCore } from './raft/raft.ts';
-import type { Raft, RaftOptions } from './raft/state.ts';
+import { type Raft, type RaftOptions, restTicksOf } from './raft/state.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */
@@ -68,6 +70,8 @@ export class GroupReplica {
   readonly #raft: Raft;
   readonly #driver: Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>;
   readonly #log: DriverLog;
+  readonly #news: CommitNews;
+  readonly #pace: ApplyPace;
   readonly #commits = new Set<Promise<void>>();
   readonly #applies = new Set<Promise<void>>();
   readonly #installs = new Set<(isDurable: boolean) => void>();
@@ -86,6 +90,8 @@ export class GroupReplica {
       durable: { ...read.durable, applied: asIndex(this.#applied) },
       now: Math.floor(options.clock.monotonic() / tickMs),
     });
+    this.#news = new CommitNews(options.clock, options.send);
+    this.#pace = new ApplyPace(options.clock, options.isApplyAwaited);
     this.#log = new DriverLog({
       group: options.group,
       commit: (operations, settled) => this.#commit(operations, settled),
@@ -94,10 +100,11 @@ export class GroupReplica {
     this.#driver = new Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>({
       core: raftCore(this.#raft),
       tickMs,
+      restTicks: restTicksOf(raft),
       ports: {
         clock: this.#guardedClock(options.clock),
         random,
-        send: options.send,
+        send: (to, message) => this.#news.send(to, message),
         notice: options.notice,
         diskSilentMs: () => silentMsOf(options.store.health()),
         persist: (writes, settled) =>
@@ -126,6 +133,16 @@ export class GroupReplica {
 
   get lastIndex(): number {
     return lastIndex(this.#raft.log);
+  }
+
+  /** Whether the group has had nothing to do for a while. */
+  get isResting(): boolean {
+    return this.#driver.isResting;
+  }
+
+  /** Tells that a caller now waits for entries to be applied. */
+  hurry(): void {
+    this.#pace.hurry();
   }
 
   start(): void {
@@ -180,10 +197,12 @@ export class GroupReplica {
   async stop(): Promise<void> {
     this.#isOver = true;
     this.#driver.stop();
+    this.#news.stop();
     while (this.#commits.size > 0) await Promise.all(this.#commits);
     // Nothing more becomes durable. Entries that are being applied may wait for an installation, so installations end first.
     for (const end of this.#installs) end(false);
     while (this.#applies.size > 0) await Promise.all(this.#applies);
+    this.#pace.hurry();
   }
 
   #commit(operations: readonly Operation[], settled: Settled): void {
@@ -201,13 +220,15 @@ export class GroupReplica {
     const apply = () => stateMachine.apply(data, through, isApplyAwaited);
     const forced = forcedAt(this.#raft);
     this.#options.becomesVisible(through);
+    this.#pace.begun();
     this.#settle(
       this.#applies,
       forced === undefined ? apply : () => stateMachine.enterLineage(forced).then(apply),
       (error) => {
-        if (error === undefined) this.#applied = Math.max(this.#applied, last.index);
-        settled(error);
-        if (error === undefined && !this.#isOver) this.#options.applied();
+        if (error !== undefined) return settled(error);
+        this.#applied = Math.max(this.#applied, last.index);
+        if (!this.#isOver) this.#options.applied();
+        this.#pace.next(() => this.#guard(() => settled(undefined)));
       },
     );
   }

@@ -64,6 +64,11 @@ export const raftDefaults: RaftOptions = {
   readTicksMax: 80,
 };
 
+/** The ticks between two heartbeats of a resting group: see `restTicks` in driver.ts. */
+export function restTicksOf({ electionTicksMin }: RaftOptions): number {
+  return Math.max(1, Math.floor(electionTicksMin / 4));
+}
+
 interface StateAsked {
   readonly from: NodeId;
   readonly atTick: number;

@@ -1,0 +1,39 @@
+/**
+ * Lets committed entries gather while writes come in a row. Applying ten entries at once costs little more than applying one, and
+ * the answer to a write does not wait for it. A lone entry is applied at once, and so is any entry that a caller waits for.
+ */
+
+import type { Clock } from '../../runtime/ports.ts';
+
+/** The least time from the beginning of one batch to that of the next. */
+const paceMs = 10;
+
+export class ApplyPace {
+  readonly #clock: Clock;
+  readonly #isAwaited: () => boolean;
+  #begunAtMs = 0;
+  #waiting: { readonly goOn: () => void; readonly cancel: () => void } | undefined;
+
+  constructor(clock: Clock, isAwaited: () => boolean) {
+    this.#clock = clock;
+    this.#isAwaited = isAwaited;
+  }
+
+  begun(): void {
+    this.#begunAtMs = this.#clock.monotonic();
+  }
+
+  /** Calls `goOn` when the next batch may begin. */
+  next(goOn: () => void): void {
+    const leftMs = this.#begunAtMs + paceMs - this.#clock.monotonic();
+    if (leftMs < 1 || this.#isAwaited()) goOn();
+    else this.#waiting = { goOn, cancel: this.#clock.after(leftMs, () => this.hurry()) };
+  }
+
+  hurry(): void {
+    const waiting = this.#waiting;
+    this.#waiting = undefined;
+    waiting?.cancel();
+    waiting?.goOn();
+  }
+}
