@@ -11,6 +11,7 @@
  */
 
 import { TercetError } from '../errors.ts';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { databaseNumberOf } from '../store/keys.ts';
@@ -53,7 +54,7 @@ export class DocumentRepair {
 
   start(): void {
     if (this.#isStopped) return;
-    this.#cancelNext = this.#options.clock.after(lookMs, () => {
+    this.#cancelNext = atNextBeat(this.#options.clock, lookMs, () => {
       this.#running = this.repair()
         .catch(this.#options.onDefect)
         .then(() => this.start());

@@ -6,6 +6,7 @@
 
 import { messages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { type DetectorOptions, FailureDetector, type PeerVerdict } from './core/failure-detector.ts';
 
@@ -119,7 +120,7 @@ export class Liveness {
     const { clock, detector, peers, transport } = this.#options;
     for (const peer of peers()) transport.send(peer, messages.replicaHeartbeat.kind, nothing, 'any');
     this.#judge();
-    this.#cancelBeat = clock.after(detector.heartbeatMs, () => this.#beat());
+    this.#cancelBeat = atNextBeat(clock, detector.heartbeatMs, () => this.#beat());
   }
 }
 

@@ -48,7 +48,7 @@ export interface ReplicasSettings {
 
 const replicasDefaults: ReplicasSettings = {
   detector: {
-    heartbeatMs: 250,
+    heartbeatMs: 500,
     intervalMsMax: 2_500,
     phiMax: 8,
     samplesMax: 100,

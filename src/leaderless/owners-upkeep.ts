@@ -13,6 +13,7 @@
 import type { Databases } from '../database/databases.ts';
 import type { ReplicaOwner } from '../database/model.ts';
 import { failure, TercetError } from '../errors.ts';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
@@ -83,7 +84,7 @@ export class OwnersUpkeep implements OwnersService {
 
   start(): void {
     const { clock, onDefect } = this.#context;
-    this.#cancelNext = clock.after(lookEveryMs, () => {
+    this.#cancelNext = atNextBeat(clock, lookEveryMs, () => {
       this.#work = this.#lookAll()
         .catch(onDefect)
         .then(() => {

@@ -8,6 +8,7 @@ import { TercetError } from '../errors.ts';
 import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
@@ -56,7 +57,7 @@ export class Rejoining {
 
   start(): void {
     const { clock, onDefect, retryMs } = this.#options;
-    this.#cancelNext = clock.after(retryMs, () => {
+    this.#cancelNext = atNextBeat(clock, retryMs, () => {
       void this.#fillAll()
         .catch(onDefect)
         .then(() => this.start());

@@ -8,6 +8,7 @@
  */
 
 import type { Databases } from '../database/databases.ts';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Log } from '../runtime/log.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -48,7 +49,7 @@ export class DamageRepair {
   start(): void {
     if (this.#isStopped) return;
     const { clock, onDefect } = this.#context;
-    this.#cancelNext = clock.after(lookMs, () => {
+    this.#cancelNext = atNextBeat(clock, lookMs, () => {
       void this.#repair()
         .catch(onDefect)
         .then(() => this.start());

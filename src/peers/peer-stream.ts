@@ -19,6 +19,7 @@
  */
 
 import type { Socket } from 'node:net';
+import { atNextBeat } from '../runtime/beat.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { atTurnEnd } from '../runtime/turn-end.ts';
 import {
@@ -290,7 +291,7 @@ export class PeerStream {
   #setBeat(): void {
     const { clock, limits } = this.#options;
     this.#beat();
-    this.#cancelBeat = clock.after(limits.beatMs, () => {
+    this.#cancelBeat = atNextBeat(clock, limits.beatMs, () => {
       this.#silentBeats = this.#hasHeard ? 0 : this.#silentBeats + 1;
       this.#hasHeard = false;
       if (this.#silentBeats >= limits.silentBeatsMax) {

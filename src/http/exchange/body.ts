@@ -139,7 +139,12 @@ export function lingerThenCut(request: IncomingMessage): void {
 export function createBodyWatch(limits: HttpLimits): BodyWatch & { close(): void } {
   const arrivals = new Set<BodyArrival>();
   const broken = new WeakMap<IncomingMessage, TercetError>();
-  const timer = setInterval(() => {
+  let timer: NodeJS.Timeout | undefined;
+  const lookLater = () => {
+    timer ??= setTimeout(look, watchIntervalMs).unref();
+  };
+  const look = () => {
+    timer = undefined;
     const now = performance.now();
     for (const arrival of arrivals) {
       const elapsedMs = now - arrival.startedAtMs;
@@ -147,10 +152,13 @@ export function createBodyWatch(limits: HttpLimits): BodyWatch & { close(): void
       if (elapsedMs > limits.requestTimeMsMax && arrival.bytes < expectedBytes)
         arrival.giveUp(failure('request_timeout'));
     }
-  }, watchIntervalMs);
-  timer.unref();
+    if (arrivals.size > 0) lookLater();
+  };
   return {
-    watch: (arrival) => arrivals.add(arrival),
+    watch: (arrival) => {
+      arrivals.add(arrival);
+      lookLater();
+    },
     forget: (arrival) => arrivals.delete(arrival),
     breakOff: (request, cause) => {
       broken.set(request, cause);
@@ -165,7 +173,7 @@ export function createBodyWatch(limits: HttpLimits): BodyWatch & { close(): void
       const cause = broken.get(request);
       if (cause !== undefined) throw cause;
     },
-    close: () => clearInterval(timer),
+    close: () => clearTimeout(timer),
   };
 }
 

@@ -11,6 +11,7 @@
  */
 
 import { messages } from '../../peers/messages.ts';
+import { atNextBeat } from '../../runtime/beat.ts';
 import type { GroupCaller } from './caller.ts';
 import { decideFounding, type GroupRecord, settled } from './founding.ts';
 import type { GroupHome } from './home.ts';
@@ -21,6 +22,9 @@ import { isMembershipCommitted, membershipOf } from './raft/log-changes.ts';
 import type { GroupReplica } from './replica.ts';
 import { type Split, SplitWatch } from './split.ts';
 import { encodeThrough, LogMeter, truncatableThrough } from './truncation.ts';
+
+/** A resting group has a round every half second, on the beat of the node's other work. */
+const restingFactor = 2.5;
 
 export class GroupUpkeep {
   readonly #home: GroupHome;
@@ -67,7 +71,11 @@ export class GroupUpkeep {
       this.#report('the group cannot go on yet', cause);
     }
     if (this.#isStopped) return;
-    this.#cancel = clock.after(this.#home.settings.retryMs, () => void this.#tryOnce());
+    const { replica, settings } = this.#home;
+    const again = () => void this.#tryOnce();
+    this.#cancel = replica?.isResting
+      ? atNextBeat(clock, restingFactor * settings.retryMs, again)
+      : clock.after(settings.retryMs, again);
   }
 
   async #evaluate(): Promise<void> {

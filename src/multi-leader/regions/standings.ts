@@ -7,6 +7,7 @@ import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import { isOfEarlierRelease, PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { atNextBeat } from '../../runtime/beat.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStanding } from '../core/regions.ts';
 
@@ -81,7 +82,7 @@ export class Standings {
       .catch(this.#context.onDefect)
       .then(() => {
         if (this.#isStopped) return;
-        this.#cancel = this.#context.clock.after(askMs, () => this.start());
+        this.#cancel = atNextBeat(this.#context.clock, askMs, () => this.start());
       });
   }
 

@@ -1,0 +1,15 @@
+/**
+ * The common beat of a node's recurring work. Waking a sleeping process costs more than most of that work, so all of it is due at
+ * multiples of its period: the work of each second, half second and quarter second then shares four wake-ups, and their packets.
+ */
+
+import type { Clock } from './ports.ts';
+
+/** Timers count whole milliseconds and may fire a little early. The beat that one was set for must not be the next one again. */
+const earlyMsMax = 2;
+
+/** Calls back once, at the next multiple of `periodMs`. Returns a function that cancels it. */
+export function atNextBeat(clock: Clock, periodMs: number, callback: () => void): () => void {
+  const leftMs = periodMs - (clock.monotonic() % periodMs);
+  return clock.after(Math.ceil(leftMs > earlyMsMax ? leftMs : leftMs + periodMs), callback);
+}
