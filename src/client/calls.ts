@@ -22,7 +22,9 @@ import { Session } from './session.ts';
 import type { Call, ClientOptions } from './shapes.ts';
 import { backOffMs, pause, type TimeLeft, within } from './waiting.ts';
 
-export interface Asking extends Call, Pick<RequestOptions, 'body' | 'headers'> {
+export interface Asking extends Call, Pick<RequestOptions, 'headers'> {
+  /** A value, or its JSON. */
+  readonly body?: object | string | undefined;
   /** Default: POST with a body, GET without one. */
   readonly method?: string;
   readonly database?: string;
@@ -38,6 +40,8 @@ export interface Asking extends Call, Pick<RequestOptions, 'body' | 'headers'> {
   readonly mayBeOld?: boolean;
   /** The deadline is for each sign of life, not for the whole answer. */
   readonly isLong?: boolean;
+  /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
+  mayHaveArrived?: boolean | undefined;
 }
 
 /** Turns the body of an answer into items. A SyntaxError means that the body was cut short. */
@@ -93,6 +97,15 @@ export class Calls {
     return this.#addresses[0]!.parse(text) as Value;
   }
 
+  stringify(value: object): string {
+    return this.#addresses[0]!.stringify(value);
+  }
+
+  /** Whether calls of one moment may share a request. Other servers give such requests another meaning. */
+  get mayShare(): boolean {
+    return this.#knowsKeys === true && this.options.together !== false;
+  }
+
   json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
     return this.whole(asking, async (chunks, response) => {
       let text = '';
@@ -131,14 +144,13 @@ export class Calls {
     const { body, database, signal, upload, write } = asking;
     const addresses = this.#addresses;
     const path = (database === undefined ? '' : databasePath(database)) + (asking.path ?? '');
-    const text = body && addresses[0]!.stringify(body);
+    const text = typeof body === 'object' ? this.stringify(body) : body;
     const uploadMs = (upload?.bytes ?? text?.length ?? 0) / bytesPerMs;
     let left = this.begin(asking, uploadMs);
     const headers = { ...(text && { 'content-type': 'application/json' }), ...asking.headers };
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(asking, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let patienceMs = write === 'once' ? Infinity : this.deadlineMs(asking) / 4 + uploadMs;
-    let mayHaveArrived = false;
     let failure: unknown;
 
     for (let failures = 0; left().deadlineMs > 0; ) {
@@ -174,9 +186,13 @@ export class Calls {
         signal?.throwIfAborted();
         const isRefused = error instanceof RequestError;
         if (!isRefused && !isBroken && !(error instanceof SyntaxError)) throw error;
-        if (error instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(asking, left())))
+        if (
+          error instanceof ConflictError &&
+          asking.mayHaveArrived &&
+          (await this.#seesAllWrites(asking, left()))
+        )
           throw error;
-        mayHaveArrived ||= write !== undefined && !isNowhere(error);
+        asking.mayHaveArrived ||= write !== undefined && !isNowhere(error);
         // Silence does not replace an earlier failure, which says more.
         if (error instanceof NoAnswerError) patienceMs *= 2;
         else failure = error;
@@ -193,13 +209,13 @@ export class Calls {
       }
       const pauseMs = Number(response?.headers.get('retry-after')) * 1_000 || backOffMs(round - 1);
       if (pauseMs >= left().deadlineMs || (!this.#wasAnswered && round >= firstRoundsMax)) break;
-      if (mayHaveArrived && !(await this.#mayRepeat(asking, left()))) break;
+      if (asking.mayHaveArrived && !(await this.#mayRepeat(asking, left()))) break;
       await pause(pauseMs, signal);
     }
     signal?.throwIfAborted();
     if (!(failure instanceof RequestError))
-      throw new NoAnswerError(failure, mayHaveArrived ? 'unknown' : 'did_not_happen');
-    throw mayHaveArrived
+      throw new NoAnswerError(failure, asking.mayHaveArrived ? 'unknown' : 'did_not_happen');
+    throw asking.mayHaveArrived
       ? new RequestError(failure.status, failure.error, failure.reason, 'unknown')
       : failure;
   }

@@ -18,6 +18,9 @@ export { ConflictError, NoAnswerError, RequestError, TercetError } from './clien
 export { QuorumError } from './quorum-error.ts';
 export { connectReplicas } from './replicas.ts';
 export type * from './shapes.ts';
+
+import { Together } from './together.ts';
+
 export { DatabaseClient };
 
 export type Database<Body extends object> = DatabaseClient<Body>;
@@ -52,7 +55,13 @@ export class TercetClient {
   /** Use {@link connect}. */
   constructor(calls: Calls) {
     this.#calls = calls;
-    this.#shared = { key: String(++clients), calls, news: new News(calls), turns: new Turns() };
+    this.#shared = {
+      key: String(++clients),
+      calls,
+      news: new News(calls),
+      turns: new Turns(),
+      together: new Together(calls),
+    };
   }
 
   /**

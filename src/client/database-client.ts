@@ -32,6 +32,7 @@ import type {
   WriteOptions,
   Written,
 } from './shapes.ts';
+import type { Together } from './together.ts';
 import { runTransaction } from './transaction.ts';
 import { download, uploadOf } from './transfers.ts';
 import type { Turns } from './turns.ts';
@@ -44,6 +45,7 @@ export interface Shared {
   readonly calls: Calls;
   readonly news: News;
   readonly turns: Turns;
+  readonly together: Together;
 }
 
 export class DatabaseClient<Body extends object> {
@@ -51,6 +53,7 @@ export class DatabaseClient<Body extends object> {
   readonly key: string;
   readonly #target: Shared & Target;
   #strategy: string | undefined;
+  #readsLinearizably = false;
 
   /** Use `connect(…).database(name)`. */
   constructor(shared: Shared, database: string) {
@@ -65,16 +68,26 @@ export class DatabaseClient<Body extends object> {
   async get(id: Id, options: ReadOptions = {}): Promise<Doc<Body> | undefined> {
     const { deadlineMs, signal, ...query } = options;
     const path = `/${documentPath(id)}`;
+    if (this.#readsLinearizably && this.#mayShare(options)) {
+      const { left, response, row } = await this.#target.together.read<Doc<Body>>(this.#target.database, id);
+      if (row?.doc && isLinearizable(response!)) return row.doc;
+      if (left) return this.get(id, left);
+    }
     const call = await this.#require(
       { r: query.r, linearizable: query.consistency === 'linearizable' },
       options,
     );
-    const reading = this.#json<Doc<Body>>({
-      ...call,
-      path,
-      query,
-      mayBeOld: query.consistency === 'eventual',
-    });
+    const reading = this.#json<Doc<Body>>(
+      {
+        ...call,
+        path,
+        query,
+        mayBeOld: query.consistency === 'eventual',
+      },
+      (_, response) => {
+        this.#readsLinearizably = isLinearizable(response);
+      },
+    );
     return unlessMissing(reading, this.#target.calls.options.strict);
   }
 
@@ -84,7 +97,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { rev } = await notes.put({ _id: 'hello', text: 'first' });
    */
   async put(document: New<Body> & { readonly _id: Id }, options: WriteOptions = {}): Promise<Written> {
-    return this.#write({ method: 'PUT', path: `/${documentPath(document._id)}`, body: document }, options);
+    return this.#writeOne({ method: 'PUT', path: `/${documentPath(document._id)}` }, document, options);
   }
 
   /**
@@ -92,7 +105,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { id } = await orders.add({ item: 'bread' });
    */
   async add(document: Body, options: WriteOptions = {}): Promise<Written> {
-    return this.#write({ body: named(document, options) }, options);
+    return this.#writeOne({}, named(document, options), options);
   }
 
   /**
@@ -292,25 +305,28 @@ export class DatabaseClient<Body extends object> {
     return calls.json({ ...asking, database }, onAnswer);
   }
 
+  /** A call with options has wishes of its own. */
+  #mayShare(options: object): boolean {
+    return this.#target.calls.mayShare && Object.keys(options).length === 0;
+  }
+
+  async #writeOne(asking: Asking, document: { readonly _id?: Id }, options: WriteOptions): Promise<Written> {
+    if (!this.#mayShare(options)) return this.#write({ ...asking, body: document }, options);
+    const { calls, database, together } = this.#target;
+    const body = calls.stringify(document);
+    const { left, mayHaveArrived, response, row } = await together.write(database, document?._id, body);
+    if (!row?.rev) return this.#write({ ...asking, body, mayHaveArrived }, left ?? options);
+    if (calls.options.strict) requireQuorum(row, response!);
+    return row as Written;
+  }
+
   async #write<Answer = Written>(asking: Asking, options: WriteOptions): Promise<Answer> {
     const { ack, idempotencyKey, w } = options;
     const call = await this.#require({ ack, w }, options);
     const query = { ...asking.query, ack, w };
     return this.#json<Answer>(
       { ...asking, ...call, query, idempotencyKey, write: 'keyed' },
-      (answer, { headers }) => {
-        const [, needed, names = ''] = /asked=(\d+); ?(.*)/.exec(headers.get('tercet-quorum') ?? '') ?? [];
-        if (needed === undefined || !(w || this.#target.calls.options.strict)) return;
-        const reached = names.replaceAll(' stands in', '').split(',');
-        const { rev } = answer as Partial<Written>;
-        throw new QuorumError({
-          outcome: 'partial',
-          reached,
-          needed: Number(needed),
-          rev,
-          errors: new Map(),
-        });
-      },
+      w || this.#target.calls.options.strict ? requireQuorum : undefined,
     );
   }
 
@@ -330,6 +346,19 @@ export class DatabaseClient<Body extends object> {
     }
     return call;
   }
+}
+
+/** @throws QuorumError when fewer replicas have the write than were asked for */
+function requireQuorum(answer: unknown, { headers }: Response): void {
+  const [, needed, names = ''] = /asked=(\d+); ?(.*)/.exec(headers.get('tercet-quorum') ?? '') ?? [];
+  if (needed === undefined) return;
+  const reached = names.replaceAll(' stands in', '').split(',');
+  const { rev } = answer as Partial<Written>;
+  throw new QuorumError({ outcome: 'partial', reached, needed: Number(needed), rev, errors: new Map() });
+}
+
+function isLinearizable({ headers }: Response): boolean {
+  return /^linearizable/.test(headers.get('tercet-consistency') ?? '');
 }
 
 /** With a key of the program the node chooses the id, so that a repeated call gets the same one. */

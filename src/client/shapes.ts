@@ -26,6 +26,8 @@ export interface ClientOptions {
    * leaderless write that reaches too few replicas throws. Default false.
    */
   readonly strict?: boolean;
+  /** False: each call is a request of its own. By default, calls of `put`, `add` and `get` of one moment may share one. */
+  readonly together?: boolean;
   /** The deadline of calls that name none. Default 30,000, and a second more for each 16 KB that a call sends. */
   readonly deadlineMs?: number;
   /** The `session` of another client. This client then sees everything that the other one saw. */
