@@ -9,6 +9,7 @@ import { SortKeys } from '../query/sort-key.ts';
 import { TextOrder } from '../query/text-order.ts';
 import { openPlainLevel, type PlainLevel } from '../store/plain-level.ts';
 import { readCollation } from './collation.ts';
+import { RowCache } from './row-cache.ts';
 import { type EmittedRow, type Group, RowIndex } from './row-index.ts';
 
 const sortKeys = new SortKeys(new TextOrder(readCollation()));
@@ -144,4 +145,29 @@ it('keeps the last rows of a document that a batch has twice', async () => {
   const texts = await all(index.rows({}, { descending: false }));
   expect(texts.map((text) => JSON.parse(text))).toEqual([{ id: 'a', key: 3, value: 1 }]);
   expect(index.rowCount).toBe(1);
+});
+
+it('gives the same short pages and counts through its cache, also after changes and with little room', async () => {
+  const level = await openLevel();
+  let [number, pages] = [0, 0];
+  const query = fc.record({ key, descending: fc.boolean(), limit: fc.nat(150) });
+  const steps = fc.array(fc.tuple(change, fc.array(query)), { minLength: 2, maxLength: 4 });
+  const property = fc.asyncProperty(steps, fc.constantFrom(10_000, 1e6), async (history, bytesMax) => {
+    const index = await RowIndex.open<number>(level, ++number, sortKeys, new RowCache(bytesMax));
+    await index.apply(fc.sample(fc.record({ id, rows }), { numRuns: 300, seed: number }), 0);
+    for (const [changed, queries] of history) {
+      await index.apply(changed, 0);
+      for (const asked of queries) {
+        const range = { [asked.descending ? 'to' : 'from']: index.boundOf(asked.key, { behind: false }) };
+        const expected = await all(index.rows(range, asked));
+        const page = await index.shortPage(range, asked);
+        expect(await index.count(range)).toBe(expected.length);
+        if (page === undefined) continue;
+        pages += 1;
+        expect(page).toEqual(expected.slice(0, asked.limit));
+      }
+    }
+  });
+  await fc.assert(property, { numRuns: 10, seed: 1 });
+  expect(pages).toBeGreaterThan(50);
 });

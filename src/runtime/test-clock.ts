@@ -1,0 +1,27 @@
+import type { Clock } from './ports.ts';
+
+/** A clock whose time passes only when a test says so. */
+export class TestClock implements Clock {
+  readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
+  #nowMs = 0;
+
+  readonly now = () => this.#nowMs;
+  readonly monotonic = this.now;
+
+  after(delayMs: number, callback: () => void): () => void {
+    const timer = { atMs: this.#nowMs + delayMs, callback };
+    this.#timers.add(timer);
+    return () => this.#timers.delete(timer);
+  }
+
+  pass(ms: number): void {
+    for (let passed = 0; passed < ms; passed++) this.jump(1);
+  }
+
+  /** Lets time pass as for a process that is stopped: its timers fire late. */
+  jump(ms: number): void {
+    this.#nowMs += ms;
+    for (const timer of [...this.#timers])
+      if (timer.atMs <= this.#nowMs && this.#timers.delete(timer)) timer.callback();
+  }
+}
