@@ -90,11 +90,19 @@ export class ReplicatedLog {
     this.#context = context;
     const { clock, inbox, removal = () => this.removal(), settings, transport } = context;
     const group = () => this.group;
-    this.commands = new CommandLog({ group, clock, tickMs: settings?.tickMs ?? groupDefaults.tickMs });
+    this.commands = new CommandLog({
+      group,
+      clock,
+      tickMs: settings?.tickMs ?? groupDefaults.tickMs,
+      onWrite: () => transport.noteWrite(),
+    });
     this.leadership = new Leadership({ ...context, group, removal, forwardsEdits: transport.takesPeers });
     inbox.answer(logs[name].state, (from, bytes) => this.#opened?.source.serve(from, bytes));
     inbox.answer(logs[name].edits, (_, bytes) => this.#opened?.forwarded.serve(bytes));
-    inbox.onGone((peer) => this.#opened?.group.peerGone(peer));
+    inbox.onGone((peer) => {
+      this.#opened?.forwarded.peerGone(peer);
+      this.#opened?.group.peerGone(peer);
+    });
   }
 
   /** @throws TercetError `service_unavailable` while the node has no group for this log */

@@ -29,7 +29,7 @@ export class Inbox {
     this.#handlers.notice.set(kind, handler);
   }
 
-  /** Calls back when the process of a peer has ended, so that its address refuses connections. */
+  /** Calls back when a peer is probably gone: its address refuses connections, or its pulse has stopped. */
   onGone(listener: (peer: string) => void): void {
     this.#goneListeners.push(listener);
   }

@@ -27,10 +27,12 @@ import {
   judge,
   type PeerProver,
   proofHeader,
+  pulseVersion,
   refusalAnswer,
 } from './peer-handshake.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { PeerStream } from './peer-stream.ts';
+import { watchPulse } from './pulse/watch.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
 export class PeerRefusal extends Error {
@@ -61,6 +63,8 @@ export interface PeerAcceptorOptions {
   readonly onRequest: RequestHandler;
   /** Called when the peer has just opened a stream. */
   readonly onHeard: (peer: string, at: string | undefined) => void;
+  /** Called when the pulse of a peer has stopped: its machine is probably gone. */
+  readonly onPulseStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -77,6 +81,7 @@ interface Accepted {
 export class PeerAcceptor {
   readonly #options: PeerAcceptorOptions;
   readonly #accepted = new Map<string, Accepted>();
+  readonly #pulses = new Map<string, Socket>();
   #loggedRefusal = '';
   #isClosed = false;
 
@@ -96,15 +101,18 @@ export class PeerAcceptor {
       { ...this.#options, otherCalled: (name, process) => this.#otherCalled(name, process) },
     );
     if (judgement.kind === 'refused') this.#refuse(socket, judgement);
+    else if (judgement.version === pulseVersion) this.#watch(judgement, socket);
     else this.#welcome(judgement, socket, head);
   }
 
   drop(peer: string): void {
     this.#accepted.get(peer)?.stream.end('no peer any more');
+    this.#pulses.get(peer)?.destroy();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    for (const socket of this.#pulses.values()) socket.destroy();
     const all = [...this.#accepted.values()];
     for (const { stream } of all) stream.end('closed');
     await Promise.all(all.map(({ closed }) => closed));
@@ -139,6 +147,24 @@ export class PeerAcceptor {
     socket.write(acceptanceHead(version, this.#options.prover.prove(answerToProve(proof))));
     this.#open({ peer, process, version }, socket, head);
     this.#options.onHeard(peer, at);
+  }
+
+  #watch({ peer, proof }: Extract<Judgement, { kind: 'accepted' }>, socket: Socket): void {
+    const { clock, log, onPulseStopped, prover } = this.#options;
+    const end = () => socket.destroy();
+    const stop = watchPulse({
+      clock,
+      bytesHeard: () => socket.bytesRead + (this.#accepted.get(peer)?.stream.bytesRead ?? 0),
+      onStopped: () => {
+        log.info({ peer }, 'the pulse of a peer has stopped');
+        onPulseStopped?.(peer);
+      },
+      onLost: end,
+    });
+    this.#pulses.get(peer)?.destroy();
+    this.#pulses.set(peer, socket);
+    socket.on('error', end).on('end', end).on('close', stop).setTimeout(0).resume();
+    socket.write(acceptanceHead(pulseVersion, prover.prove(answerToProve(proof))));
   }
 
   #open(

@@ -22,6 +22,8 @@ import { STATUS_CODES } from 'node:http';
 const peerPath = '/_peer';
 const withoutPieces = 'tercet-peer/1';
 export const peerVersions: readonly string[] = ['tercet-peer/2', withoutPieces];
+/** In place of a version: the connection carries no frames, only a pulse (pulse/pulse.ts). */
+export const pulseVersion = 'tercet-peer/pulse';
 /** The header of src/access/peer-proof.ts. */
 export const proofHeader = 'tercet-peer';
 
@@ -141,7 +143,7 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
       'name_taken',
       `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`,
     );
-  const version = tokensOf(upgrade).find((token) => peerVersions.includes(token));
+  const version = tokensOf(upgrade).find((token) => peerVersions.includes(token) || token === pulseVersion);
   return version === undefined
     ? refused(
         426,

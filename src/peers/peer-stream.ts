@@ -116,6 +116,10 @@ export class PeerStream {
     return 2 * this.#silentBeats >= this.#options.limits.silentBeatsMax;
   }
 
+  get bytesRead(): number {
+    return this.#options.socket.bytesRead;
+  }
+
   get queuedBytes(): number {
     return this.#queuedBytes + this.#longBytes;
   }

@@ -27,7 +27,7 @@ import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { type MessageHandler, PeerAcceptor, type RequestHandler } from './peer-acceptor.ts';
 import type { MessageBytes } from './peer-frames.ts';
-import type { PeerProver } from './peer-handshake.ts';
+import { type PeerProver, proofHeader, pulseVersion, targetOf } from './peer-handshake.ts';
 import { type PeerLimits, peerLimits } from './peer-limits.ts';
 import {
   type LinkState,
@@ -37,6 +37,7 @@ import {
   type SendOutcome,
 } from './peer-link.ts';
 import type { Order } from './peer-stream.ts';
+import { Pulse, type PulseDial } from './pulse/pulse.ts';
 
 export interface PeerTransportOptions {
   /** This node's name. */
@@ -60,6 +61,7 @@ export interface PeerTransportOptions {
   /** Called when a peer answers at another address than the known one. */
   readonly onMoved?: (peer: PeerAddress) => void;
   readonly onState?: (peer: string, state: LinkState) => void;
+  readonly onPulseStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
   readonly limits?: Partial<PeerLimits>;
 }
@@ -84,6 +86,8 @@ export interface PeerTransport {
     options: { readonly timeoutMs: number },
   ): Promise<Uint8Array>;
   linkState(peer: string): LinkState;
+  /** Tells that this node leads a write. A busy leader sends its peers a pulse. */
+  noteWrite(): void;
   /** Gives queued frames a moment to leave. Resolves when no socket or timer is left. */
   close(): Promise<void>;
 }
@@ -99,6 +103,7 @@ export const noPeers: PeerTransport = {
   request: () =>
     Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
   linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
+  noteWrite() {},
   close: async () => {},
 };
 
@@ -117,6 +122,19 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     isPeer: (name) => links.has(name),
     onHeard: (peer, at) => links.get(peer)?.heard(at),
   });
+  const pulse = new Pulse({
+    ...options,
+    dials: () => [...links].filter(([, { state }]) => state.kind === 'up').map(pulseDial),
+  });
+  function pulseDial([peer, { url }]: readonly [string, PeerLink]): PulseDial {
+    const target = targetOf({ from: options.self, to: peer, cluster: options.cluster, process });
+    const proof = options.prover.prove({ method: 'GET', target });
+    return {
+      peer,
+      url: url + target,
+      headers: { Connection: 'Upgrade', Upgrade: pulseVersion, [proofHeader]: proof },
+    };
+  }
   async function leave(link: PeerLink): Promise<void> {
     const left = link.close();
     leaving.add(left);
@@ -161,9 +179,10 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
       return Promise.reject(new PeerRequestError('link_down', 'not_delivered', `${peer} is no peer`));
     },
     linkState: (peer) => links.get(peer)?.state ?? { kind: 'down', reason: 'no peer', isRefused: false },
+    noteWrite: () => pulse.noteWrite(),
     async close() {
       isClosed = true;
-      await Promise.all([acceptor.close(), ...leaving, ...[...links.values()].map(leave)]);
+      await Promise.all([acceptor.close(), pulse.close(), ...leaving, ...[...links.values()].map(leave)]);
     },
   };
 }

@@ -22,7 +22,11 @@ const dayMs = 24 * 60 * 60 * 1_000;
 const renewalMsMax = 21 * dayMs;
 
 /** Options for `https.request`. They are empty where the node trusts only the authorities of the system. */
-export type Trust = () => { readonly secureContext?: tls.SecureContext };
+export type Trust = () => {
+  readonly secureContext?: tls.SecureContext;
+  /** The file from which the context was made, for other threads. */
+  readonly authorities?: Buffer;
+};
 
 export const systemTrust: Trust = () => ({});
 
@@ -43,7 +47,7 @@ export interface ShownCertificate {
 
 interface Material {
   readonly shown: ShownCertificate | undefined;
-  readonly trusted: tls.SecureContext | undefined;
+  readonly trusted: ReturnType<Trust> | undefined;
 }
 
 interface Means {
@@ -89,10 +93,7 @@ export class Certificates {
     this.#lookLater();
   }
 
-  readonly trust: Trust = () => {
-    const { trusted } = this.#material;
-    return trusted === undefined ? {} : { secureContext: trusted };
-  };
+  readonly trust: Trust = () => this.#material.trusted ?? {};
 
   /** Undefined when this node speaks HTTP. */
   get shown(): ShownCertificate | undefined {
@@ -185,7 +186,7 @@ function check(
 ): Material {
   return {
     shown: cert && key && checkShown(files, { cert: plainPem(cert), key: plainPem(key) }, nowMs),
-    trusted: ca && trusting(`${files.ca} (--tls-ca)`, ca),
+    trusted: ca && { secureContext: trusting(`${files.ca} (--tls-ca)`, ca), authorities: ca },
   };
 }
 

@@ -147,6 +147,7 @@ function createTransport(
       else if (state.kind !== 'connecting') refusals.delete(peer);
       if (state.kind === 'down' && state.isGone === true) inbox.tellGone(peer);
     },
+    onPulseStopped: (peer) => inbox.tellGone(peer),
     limits: { frameBytesMax: frameBytesMaxOf(limits) },
     ...tapHandlers(wiretap, inbox),
     onDefect: (error) => log.error({ err: error }, 'a defect in a message to or from a peer'),

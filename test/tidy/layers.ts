@@ -31,7 +31,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   services: ['replication', 'leaderless/core', 'overview/core', 'traces/core', 'store', 'database'],
   access: ['runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
-  peers: ['runtime'],
+  'peers/pulse': ['runtime'],
+  peers: ['runtime', 'peers/pulse'],
   'log/group/raft': ['replication'],
   'log/group': ['replication', 'runtime', 'store', 'peers', 'log/group/raft'],
   'log/catalog': [

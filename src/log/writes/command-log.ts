@@ -62,6 +62,8 @@ export interface CommandLogContext {
   readonly group: () => Group;
   readonly clock: Clock;
   readonly tickMs: number;
+  /** Called for each write that goes into the log. */
+  readonly onWrite?: () => void;
 }
 
 /** The most bytes of large writes that are on their way at once, so that a small write does not wait long behind them. */
@@ -133,6 +135,7 @@ export class CommandLog {
     if ((options.ack?.followers ?? settings.followers) !== 'majority')
       mustHaveFollowers(settings, options.ack, group.status().members);
     const rule = this.#rule(settings, options);
+    this.#context.onWrite?.();
     const startedAt = clock.monotonic();
     const encoding = commands.map(encodeCommandInTurns);
     let encoded: readonly Uint8Array[];

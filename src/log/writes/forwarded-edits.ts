@@ -35,7 +35,7 @@ import {
 } from './edit-codec.ts';
 import { DocumentBusy } from './gathered-edits.ts';
 
-/** How long a leader that was replaced may still take to answer. */
+/** How long a leader that was replaced may still take to answer, unless it was found gone. */
 const GRACE_MS = 1_000;
 /** After the time for its acknowledgement, an edit may wait this long for earlier writes of its document. */
 const ANSWER_SLACK_MS = 70_000;
@@ -89,10 +89,16 @@ export class ForwardedEdits {
   });
   readonly #stop: () => void;
   #cancel: () => void = () => {};
+  /** The leader that was found gone, until a leader is known again. */
+  #gone: string | undefined;
 
   constructor(context: ForwardedEditsContext) {
     this.#context = context;
     this.#stop = context.onLeaderChange(() => this.#leaderChanged());
+  }
+
+  peerGone(peer: string): void {
+    if (peer === this.#context.leader()) this.#gone = peer;
   }
 
   close(): void {
@@ -214,9 +220,12 @@ export class ForwardedEdits {
 
   /** Gives up edits that a former leader has not answered. A leader that is paused or cut off does not close its connections. */
   #leaderChanged(): void {
+    const isLed = this.#context.leader() !== undefined;
+    const graceMs = isLed && this.#gone !== undefined ? 0 : GRACE_MS;
+    if (isLed) this.#gone = undefined;
     if (this.#waiting.size === 0) return;
     this.#cancel();
-    this.#cancel = this.#context.clock.after(GRACE_MS, () => {
+    this.#cancel = this.#context.clock.after(graceMs, () => {
       const leads = this.#context.leader();
       for (const [giveUp, leader] of this.#waiting) if (leader !== leads) giveUp(unanswered(leader));
     });

@@ -1,0 +1,62 @@
+/** The thread that sends the pulse (pulse.ts). Without new orders it closes its connections, which tells the peers to stop watching. */
+
+import { request as requestHttp } from 'node:http';
+import { request as requestHttps } from 'node:https';
+import type { Socket } from 'node:net';
+import { trusting } from '../../runtime/certificates.ts';
+import { answerQuestions } from '../../runtime/thread-port.ts';
+import { orderMs, type PulseDial, type PulseOrder, pulseMs } from './pulse.ts';
+
+const connectMsMax = 3_000;
+const orderLastsMs = 3 * orderMs;
+/** A node of an earlier release refuses the pulse, and says so in its log. */
+const afterRefusalMs = 60_000;
+const beat = Buffer.of(0);
+
+const sockets = new Map<string, Socket>();
+const nextDialAtMs = new Map<string, number>();
+let orderedAtMs = 0;
+let timer: NodeJS.Timeout | undefined;
+
+answerQuestions<PulseOrder>(({ authorities, dials }) => {
+  orderedAtMs = performance.now();
+  for (const dial of dials)
+    if (!sockets.has(dial.peer) && orderedAtMs >= (nextDialAtMs.get(dial.peer) ?? 0)) open(dial, authorities);
+}, String);
+
+function open({ headers, peer, url }: PulseDial, authorities: Uint8Array | undefined): void {
+  nextDialAtMs.set(peer, orderedAtMs + connectMsMax);
+  const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, {
+    ...(authorities && { secureContext: trusting('--tls-ca', Buffer.from(authorities)) }),
+    agent: false,
+    headers,
+    timeout: connectMsMax,
+  });
+  // The node's own link to the peer meets the same faults, and reports them.
+  for (const fault of ['error', 'timeout']) request.on(fault, () => request.destroy());
+  request.on('response', () => {
+    nextDialAtMs.set(peer, performance.now() + afterRefusalMs);
+    request.destroy();
+  });
+  request.on('upgrade', (_answer, socket) => keep(peer, socket));
+  request.end();
+}
+
+function keep(peer: string, socket: Socket): void {
+  sockets.get(peer)?.destroy();
+  sockets.set(peer, socket);
+  socket.setNoDelay(true).setTimeout(0).resume();
+  socket.on('error', () => socket.destroy());
+  socket.on('close', () => sockets.get(peer) === socket && sockets.delete(peer));
+  timer ??= setInterval(send, pulseMs);
+}
+
+function send(): void {
+  if (performance.now() - orderedAtMs < orderLastsMs) {
+    for (const socket of sockets.values()) if (!socket.writableNeedDrain) socket.write(beat);
+    return;
+  }
+  for (const socket of sockets.values()) socket.destroy();
+  clearInterval(timer);
+  timer = undefined;
+}

@@ -1,0 +1,83 @@
+/**
+ * The pulse of a busy leader: a sign of life that a thread of its own sends to the peers, over connections of its own.
+ *
+ *     a long request holds the leader    its messages stop, the pulse goes on   followers wait for the election timeout
+ *     its machine loses power            both stop                              followers elect after 0.35 s (watch.ts)
+ *
+ * The pulse only shortens a wait. Where it is missing, as from an idle leader or an earlier release, the election timeout decides.
+ */
+
+import type { Trust } from '../../runtime/certificates.ts';
+import type { Log } from '../../runtime/log.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { Thread } from '../../runtime/thread.ts';
+
+export const pulseMs = 50;
+/** A busy node renews its order this often. */
+export const orderMs = 1_000;
+/** A node is busy after two spans of `orderMs` in a row with this many writes. */
+const busyWritesMin = 10;
+
+/** An invitation with its proof, so that the thread needs no secret. */
+export interface PulseDial {
+  readonly peer: string;
+  readonly url: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export interface PulseOrder {
+  readonly dials: readonly PulseDial[];
+  /** See {@link Trust}. */
+  readonly authorities: Uint8Array | undefined;
+}
+
+export interface PulseOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly trust?: Trust | undefined;
+  readonly dials: () => readonly PulseDial[];
+}
+
+export class Pulse {
+  readonly #options: PulseOptions;
+  readonly #thread = new Thread<PulseOrder>({
+    module: new URL('./pulse-thread', import.meta.url),
+    data: undefined,
+    heapMegabytesMax: 64,
+  });
+  #sinceMs = Number.NEGATIVE_INFINITY;
+  #writes = 0;
+  #wasBusy = false;
+  #isOver = false;
+
+  constructor(options: PulseOptions) {
+    this.#options = options;
+  }
+
+  noteWrite(): void {
+    this.#writes += 1;
+    const nowMs = this.#options.clock.monotonic();
+    const spans = (nowMs - this.#sinceMs) / orderMs;
+    if (spans < 1) return;
+    const isBusy = spans < 2 && this.#writes >= busyWritesMin;
+    if (isBusy && this.#wasBusy) this.#order();
+    this.#wasBusy = isBusy;
+    this.#sinceMs = nowMs;
+    this.#writes = 0;
+  }
+
+  close(): Promise<void> {
+    this.#isOver = true;
+    return this.#thread.close();
+  }
+
+  #order(): void {
+    const { log, trust } = this.#options;
+    const dials = this.#isOver ? [] : this.#options.dials();
+    if (dials.length === 0) return;
+    this.#thread.ask({ dials, authorities: trust?.().authorities }).catch((error: unknown) => {
+      if (!this.#isOver) log.warn({ err: error }, 'no pulse: peers notice a power loss of this node later');
+      this.#isOver = true;
+    });
+  }
+}
