@@ -6,29 +6,45 @@ import { delimiter, dirname, join } from 'node:path';
 import { freePort } from './processes.ts';
 import { runProgram, type System } from './systems.ts';
 
-const admin = 'admin:bench';
+export const couchdbAdmin = 'admin:bench';
 
-export function couchdb(): System {
+/** @throws Error when it is not installed */
+export function installedCouchdb() {
   const program = findProgram();
   const home = dirname(dirname(program));
-  const [, version = ''] = readFileSync(join(home, 'releases/start_erl.data'), 'utf8').trim().split(' ');
+  const [erlang, version] = readFileSync(join(home, 'releases/start_erl.data'), 'utf8').trim().split(' ');
+  return { erlang, home, program, version };
+}
+
+/**
+ * Writes the settings of a node, and gives the environment that names them.
+ * @param clusterFlags Erlang's flags for a node of a cluster. Without a name a node opens no port to other nodes.
+ */
+export async function couchdbEnvironment(directory: string, port: number, clusterFlags = '') {
+  const data = join(directory, 'data');
+  await mkdir(data, { recursive: true });
+  const [settings, flags] = [join(directory, 'bench.ini'), join(directory, 'vm.args')];
+  await writeFile(settings, settingsText(port, data, clusterFlags === ''));
+  await writeFile(
+    flags,
+    `${clusterFlags}+Bd -noinput\n-kernel error_logger silent\n-sasl sasl_error_logger false\n`,
+  );
+  return {
+    COUCHDB_ARGS_FILE: flags,
+    COUCHDB_INI_FILES: `${join(installedCouchdb().home, 'etc/default.ini')} ${settings}`,
+  };
+}
+
+export function couchdb(): System {
+  const { program, version } = installedCouchdb();
   return {
     name: 'couchdb',
     description: `CouchDB ${version}, one node, fsync before every answer`,
     start: async (directory) => {
       const port = await freePort();
-      const data = join(directory, 'data');
-      await mkdir(data, { recursive: true });
-      const [settings, flags] = [join(directory, 'bench.ini'), join(directory, 'vm.args')];
-      await writeFile(settings, settingsText(port, data));
-      // Without a name the node opens no port to other nodes.
-      await writeFile(flags, '+Bd -noinput\n-kernel error_logger silent\n-sasl sasl_error_logger false\n');
-      const environment = {
-        COUCHDB_ARGS_FILE: flags,
-        COUCHDB_INI_FILES: `${join(home, 'etc/default.ini')} ${settings}`,
-      };
+      const environment = await couchdbEnvironment(directory, port);
       const node = await runProgram({ command: program, parameters: [], directory, port, environment });
-      return { ...node, url: `http://${admin}@127.0.0.1:${port}` };
+      return { ...node, url: `http://${couchdbAdmin}@127.0.0.1:${port}` };
     },
   };
 }
@@ -42,12 +58,12 @@ function findProgram(): string {
   return realpathSync(found);
 }
 
-function settingsText(port: number, data: string): string {
-  const [name, password] = admin.split(':');
+function settingsText(port: number, data: string, isAlone: boolean): string {
+  const [name, password] = couchdbAdmin.split(':');
   return `[couchdb]
 database_dir = ${data}
 view_index_dir = ${data}
-single_node = true
+single_node = ${isAlone}
 default_security = everyone
 ; A query waits for the first build of a large index, also on a busy machine.
 os_process_timeout = 600000

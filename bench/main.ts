@@ -22,6 +22,7 @@ import { replicate } from './parts/replicate.ts';
 import { bulk, feeds, get, put } from './parts/requests.ts';
 import { singleLeader } from './parts/single-leader.ts';
 import { sync } from './parts/sync.ts';
+import { threeNodes } from './parts/three-nodes.ts';
 import { killAll } from './processes.ts';
 import { describeProfiles } from './profiles.ts';
 import { formatReport, type Report, writeReport } from './report.ts';
@@ -31,6 +32,7 @@ import { pouchdbServer, type System, tercet } from './systems.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const parts: readonly Part[] = [
+  threeNodes,
   put,
   get,
   bulk,

@@ -5,6 +5,7 @@ import { peopleRows } from './people-rows.ts';
 import { type QueryRowId, queryRows } from './query-rows.ts';
 import { type QuorumRowId, quorumRows } from './quorum-rows.ts';
 import { type RegionRowId, regionRows } from './region-rows.ts';
+import { type ThreeNodesRowId, threeNodesRows } from './three-nodes/rows.ts';
 
 export type Unit =
   | 'documents/s'
@@ -106,11 +107,17 @@ const rowDefinitions = {
   ...peopleRows,
 } as const satisfies Record<string, RowDefinition>;
 
-export type RowId = keyof typeof rowDefinitions | ClusterRowId | QuorumRowId | QueryRowId | RegionRowId;
+export type RowId =
+  | keyof typeof rowDefinitions
+  | ClusterRowId
+  | QuorumRowId
+  | QueryRowId
+  | RegionRowId
+  | ThreeNodesRowId;
 /** Systems of one node. */
 export type SystemName = 'tercet' | 'pouchdb-server' | 'couchdb';
 /** Other clusters, and databases of other strategies. */
-export type Peer = ClusterPeer | 'single-leader' | 'couchdb' | 'hocuspocus';
+export type Peer = ClusterPeer | 'single-leader' | 'couchdb' | 'warm' | 'hocuspocus';
 export type ClusterName = 'tercet' | Peer;
 
 /** One round's value with its latencies where there are any. */
@@ -166,6 +173,7 @@ function definitionOf(id: RowId): RowDefinition {
   const named =
     clusterRows.get(id as ClusterRowId) ??
     quorumRows.get(id as QuorumRowId) ??
+    threeNodesRows.get(id as ThreeNodesRowId) ??
     queryRows.get(id as QueryRowId) ??
     regionRows.get(id as RegionRowId);
   const definition = named ?? rowDefinitions[id as keyof typeof rowDefinitions];

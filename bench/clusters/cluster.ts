@@ -9,6 +9,8 @@ export interface RunningCluster {
   readonly addresses: readonly Address[];
   /** The one that orders the writes. */
   readonly leader: Address;
+  /** The processes behind the addresses. */
+  readonly pids: readonly number[];
   stop(): Promise<void>;
 }
 
@@ -24,6 +26,7 @@ export interface Program {
   readonly command: string;
   readonly parameters: readonly string[];
   readonly directory: string;
+  readonly environment?: Readonly<Record<string, string>>;
   /** Of the user that it runs as. */
   readonly uid?: number;
   readonly gid?: number;
@@ -40,8 +43,12 @@ export async function startAll<Found>(
   readonly pids: readonly number[];
   readonly stop: () => Promise<void>;
 }> {
-  const started = programs.map(({ command, parameters, directory, uid, gid }) =>
-    startProcess(command, parameters, { cwd: directory, ...(uid !== undefined && { uid, gid }) }),
+  const started = programs.map(({ command, parameters, directory, environment, uid, gid }) =>
+    startProcess(command, parameters, {
+      cwd: directory,
+      env: { ...process.env, ...environment },
+      ...(uid !== undefined && { uid, gid }),
+    }),
   );
   const stop = async () => {
     await Promise.all(started.map(({ child }) => stopProcess(child)));

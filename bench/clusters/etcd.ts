@@ -49,8 +49,8 @@ async function start(directory: string): Promise<RunningCluster> {
     ],
     directory,
   }));
-  const { found: leader, stop } = await startAll(programs, () => leaderOf(members));
-  return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), stop };
+  const { found: leader, pids, stop } = await startAll(programs, () => leaderOf(members));
+  return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), pids, stop };
 }
 
 /** Each member says who leads, by an id, and which id is its own. */

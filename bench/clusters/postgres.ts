@@ -38,7 +38,7 @@ export function postgresPair(): ClusterSystem {
       // The table is there once the standby has confirmed it.
       await preparePostgres(local(leader.port));
       const stop = () => second.stop().then(first.stop);
-      return { addresses: [local(leader.port)], leader: local(leader.port), stop };
+      return { addresses: [local(leader.port)], leader: local(leader.port), pids: first.pids, stop };
     },
   };
 }

@@ -35,8 +35,8 @@ export function redisPair(): ClusterSystem {
         await program(leader, ['--repl-diskless-sync-delay', '0']),
         await program(replica, ['--replicaof', '127.0.0.1', String(leader)]),
       ];
-      const { stop } = await startAll(programs, () => isReplicating(leader));
-      return { addresses: [local(leader)], leader: local(leader), stop };
+      const { pids, stop } = await startAll(programs, () => isReplicating(leader));
+      return { addresses: [local(leader)], leader: local(leader), pids, stop };
     },
   };
 }

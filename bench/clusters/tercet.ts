@@ -41,11 +41,15 @@ export function tercetCluster(profileDirectory: string | undefined, strategy: St
       }));
       const programs = members.map((member) => programOf(member, members, directory, profileDirectory));
       const query = `strategy=${isRegion ? 'multi-leader' : strategy}`;
-      const { found: leader, stop } = await startAll(programs, async () => {
+      const {
+        found: leader,
+        pids,
+        stop,
+      } = await startAll(programs, async () => {
         const found = await prepare(members, query);
         return isRegion ? regionLeader(members) : found;
       });
-      return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), stop };
+      return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), pids, stop };
     },
   };
 }

@@ -11,7 +11,7 @@ import { groupDatabase } from '../wires/http.ts';
 import { inDirectory, type Part, type PartContext, preparedClusters } from './part.ts';
 
 /** Returns the milliseconds until all nodes have as many documents. */
-async function untilCopied({ addresses }: RunningCluster): Promise<number> {
+export async function untilCopied({ addresses }: RunningCluster): Promise<number> {
   const startedAt = performance.now();
   await until('all nodes have all documents', async () => {
     const counts = addresses.map(({ host, port }) =>

@@ -87,7 +87,9 @@ export const queries: Part = {
   name: 'queries',
   rows: [...queryRows.keys()],
   run: (context) => {
-    const systems = [...context.systems, ...preparedCouchdb(context)];
+    // pouchdb-server does not finish an index of the full size before the request for it times out.
+    const able = context.systems.filter(({ name }) => name === 'tercet' || !context.settings.fullSize);
+    const systems = [...able, ...preparedCouchdb(context)];
     return inRounds({ ...context, systems }, 'queries', (node, system) => measure(context, node, system));
   },
 };

@@ -5,8 +5,9 @@ import { openGrpcWire } from './etcd-grpc.ts';
 import { openGatewayWire, openTercetWire } from './http.ts';
 import { openPostgresWire } from './postgres.ts';
 import { openRedisWire } from './redis.ts';
+import { openClientWire } from './typed-client.ts';
 
-export type Protocol = 'tercet' | 'etcd-http' | 'etcd-grpc' | 'redis' | 'postgres';
+export type Protocol = 'tercet' | 'tercet-client' | 'etcd-http' | 'etcd-grpc' | 'redis' | 'postgres';
 
 export interface Wire {
   /** Resolves once the cluster says that the value is as durable as it was asked to make it. */
@@ -20,6 +21,8 @@ export function openWire(protocol: Protocol, address: Address): Promise<Wire> {
   switch (protocol) {
     case 'tercet':
       return openTercetWire(address);
+    case 'tercet-client':
+      return openClientWire(address);
     case 'etcd-http':
       return openGatewayWire(address);
     case 'etcd-grpc':
