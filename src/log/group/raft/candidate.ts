@@ -62,7 +62,7 @@ function standsByItself(raft: Raft): boolean {
 }
 
 /**
- * The leader's process has ended, so there is no need to wait for its silence. This is only a hint: a pre-vote is won only if a
+ * The leader's process or machine seems gone, so there is no need to wait for its silence. This is only a hint: a pre-vote is won only if a
  * majority has no leader either. It is ignored with leases, which rely on the silence.
  */
 export function leaderGone(raft: Raft, node: NodeId): void {
