@@ -6,7 +6,7 @@
 import { dictionary } from '../../examples/shared/language.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
-import { untilSignedIn } from './session.ts';
+import { person, untilSignedIn } from './session.ts';
 
 const words = dictionary({
   en: {
@@ -55,8 +55,10 @@ export async function ask<T>(path: string, asking?: Asking): Promise<T> {
 
 /** Gives a successful answer, or throws a {@link Refusal}. */
 export async function request(path: string, asking: Asking = {}): Promise<Response> {
+  const asker = person.peek();
   let answer = await fromAnyNode(path, asking);
-  if (answer.status === 401 && !asking.withoutSignIn && (await untilSignedIn()))
+  // A slow refusal may arrive after the person has signed in.
+  if (answer.status === 401 && !asking.withoutSignIn && (person.peek() !== asker || (await untilSignedIn())))
     answer = await fromAnyNode(path, asking);
   if (answer.ok) return answer;
   const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
@@ -68,7 +70,7 @@ async function fromAnyNode(path: string, asking: Asking): Promise<Response> {
   const answer = await fromNode(node, path, asking);
   if (answer !== undefined) return answer;
   const hasNext = await leaveNode(node);
-  if (!(asking.isRead ?? (asking.method ?? 'GET') === 'GET')) throw new Refusal(0, words().unknown);
+  if (!isRead(asking)) throw new Refusal(0, words().unknown);
   const second = hasNext ? await fromNode(askedNode.peek(), path, asking) : undefined;
   if (second === undefined) throw new Refusal(0, words().silent);
   return second;
@@ -91,6 +93,10 @@ async function fromNode(node: string, path: string, asking: Asking): Promise<Res
     body: body === null || typeof body === 'string' || body instanceof Blob ? body : JSON.stringify(body),
     signal: signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]),
   });
+  // A frozen node keeps its connections open, so reads leave it when the page does.
+  const stopWatching = askedNode.subscribe((asked) => {
+    if (asked !== node && isRead(asking)) patience.abort();
+  });
   try {
     const answer = await fetch(sent);
     // A proxy answers for its dead node, and not in JSON.
@@ -100,7 +106,12 @@ async function fromNode(node: string, path: string, asking: Asking): Promise<Res
     return undefined;
   } finally {
     clearTimeout(timer);
+    stopWatching();
   }
+}
+
+function isRead(asking: Asking): boolean {
+  return asking.isRead ?? (asking.method ?? 'GET') === 'GET';
 }
 
 function isJson(answer: Response): boolean {

@@ -1,6 +1,7 @@
 /** Hooks for the two things that pages do: they show answers, and they act. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { hasStatus } from '../api/requests.ts';
 
 export interface Answer<T> {
   /** The last value stays while the next one loads, so that lists do not flicker. */
@@ -35,6 +36,8 @@ export function useAnswer<T>(
             error: error as Error,
             key,
           }));
+        // The person has closed the sign-in, which another request would open again.
+        if (hasStatus(error, 401)) return;
       }
       if (everyMs !== undefined) setTimeout(lookAgain, everyMs);
     };

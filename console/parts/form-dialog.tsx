@@ -1,7 +1,8 @@
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Dialog } from '../../examples/shared/dialog.tsx';
 import { useAction } from './answers.ts';
+import { submitted } from './field.tsx';
 import { Problem } from './problem.tsx';
 
 interface FormDialogProps {
@@ -24,10 +25,9 @@ export function FormDialog({ title, verb, isDangerous, onSubmit, onClose, childr
     dialog.current?.querySelector<HTMLElement>('input:not([readonly]), select')?.focus();
   }, []);
   const submit = (event: SubmitEvent) => {
-    event.preventDefault();
-    const fields = new FormData(event.currentTarget as HTMLFormElement);
+    const field = submitted(event);
     void action.run(async () => {
-      await onSubmit((name) => String(fields.get(name) ?? ''));
+      await onSubmit(field);
       dialog.current?.close();
     });
   };
@@ -41,5 +41,24 @@ export function FormDialog({ title, verb, isDangerous, onSubmit, onClose, childr
         </button>
       </form>
     </Dialog>
+  );
+}
+
+interface FormButtonProps extends Omit<FormDialogProps, 'onClose'> {
+  /** A shorter text for the button than the title. */
+  readonly label?: ComponentChildren;
+  readonly look?: string;
+}
+
+/** A button that opens a form. */
+export function FormButton({ label, look, ...form }: FormButtonProps) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" class={look} aria-label={form.title} onClick={() => setOpen(true)}>
+        {label ?? form.title}
+      </button>
+      {isOpen && <FormDialog {...form} onClose={() => setOpen(false)} />}
+    </>
   );
 }

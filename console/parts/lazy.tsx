@@ -2,15 +2,14 @@ import type { FunctionComponent } from 'preact';
 import { dictionary } from '../../examples/shared/language.ts';
 import { askedNode, servingNode } from '../api/nodes.ts';
 import { useAnswer } from './answers.ts';
+import { Loading } from './listing.tsx';
 import { Problem } from './problem.tsx';
 
 const words = dictionary({
   en: {
-    loading: 'Loading…',
     missing: 'This part of the console did not load. Its node has stopped, or has a new version.',
   },
   ko: {
-    loading: '불러오는 중…',
     missing: '콘솔의 이 부분을 불러오지 못했습니다. 노드가 멈췄거나 버전이 바뀌었습니다.',
   },
 });
@@ -24,11 +23,7 @@ export function lazy<P extends object>(load: () => Promise<FunctionComponent<P>>
     }, []);
     if (Loaded) return <Loaded {...props} />;
     if (error) return <Problem of={{ error: new Error(words().missing, { cause: error }), reload }} />;
-    return (
-      <p class="loading" aria-busy="true">
-        {words().loading}
-      </p>
-    );
+    return <Loading />;
   };
 }
 

@@ -37,3 +37,14 @@ export function amendPlace(changes: Query): void {
   history.replaceState(null, '', linkWith(changes));
   hash.value = location.hash;
 }
+
+const lastLinks = new Map<string, string>();
+place.subscribe(({ page, query }) => {
+  if (query.id === undefined) lastLinks.set(linkTo(page, { db: query.db }), linkTo(page, query));
+});
+
+/** A link to a list as the person left it, with its filter and page. */
+export function linkBack(page: string, db?: string): string {
+  const plain = linkTo(page, { db });
+  return lastLinks.get(plain) ?? plain;
+}

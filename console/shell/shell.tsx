@@ -1,31 +1,35 @@
+import { hasStatus } from '../api/requests.ts';
 import { isAdmin, person, untilSignedIn } from '../api/session.ts';
-import { ClusterPage } from '../cluster/cluster-page.tsx';
 import { Headline } from '../cluster/headline.tsx';
 import { useAnswer } from '../parts/answers.ts';
-import { lazy } from '../parts/lazy.tsx';
 import { Problem } from '../parts/problem.tsx';
 import { Account, SignIn, whoAsks } from './account.tsx';
 import { Bar } from './bar.tsx';
-import { place } from './place.ts';
-
-const TracePage = lazy(async () => (await import('../trace/trace-page.tsx')).TracePage);
+import { Navigation, PresentPage } from './pages.tsx';
 
 async function meetPerson(): Promise<void> {
-  person.value = await whoAsks();
+  try {
+    person.value = await whoAsks();
+  } catch (error) {
+    if (!hasStatus(error, 404) && !(error instanceof SyntaxError)) throw error;
+    // A plain web server serves these files, and only the laboratory works without a node.
+    return location.replace('#lab');
+  }
   if (person.value.name === null && !isAdmin.value) await untilSignedIn();
 }
 
 export function Shell() {
   const meeting = useAnswer(meetPerson, []);
-  const Page = place.value.page === 'trace' ? TracePage : ClusterPage;
   return (
     <>
-      <Bar actions={<Account />} />
+      <Bar actions={<Account />}>
+        <Navigation />
+      </Bar>
       <main class="console" tabIndex={-1}>
         {isAdmin.value && <Headline />}
         <div class="page">
           <Problem of={meeting} />
-          {isAdmin.value && <Page />}
+          {person.value && !meeting.isLoading && <PresentPage />}
         </div>
       </main>
       <SignIn />

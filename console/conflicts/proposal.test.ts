@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { differences } from '../../src/document/differences.ts';
+import { applyChanges, isClash } from './proposal.ts';
+
+test.each([
+  ['changes of two fields', '{"a":1,"b":1}', ['{"a":2,"b":1}', '{"a":1,"b":2}'], '{"a":2,"b":2}', 0],
+  ['a removal in an object', '{"o":{"a":1}}', ['{"o":{"a":1,"b":1}}', '{"o":{}}'], '{"o":{"b":1}}', 0],
+  ['a clash of the losing sides', '{"a":1}', ['{"a":1}', '{"a":2}', '{"a":3}'], '{"a":2}', 1],
+  ['a member called __proto__', '{}', ['{}', '{"__proto__":{"a":1}}'], '{"__proto__":{"a":1}}', 0],
+])('proposes a merge for %s', (_, base, sides, merged, clashes) => {
+  const found = [
+    ...differences(
+      JSON.parse(base),
+      sides.map((side) => JSON.parse(side)),
+    ),
+  ];
+  expect(JSON.stringify(applyChanges(JSON.parse(sides[0]!), found))).toBe(merged);
+  expect(found.filter(isClash)).toHaveLength(clashes);
+});

@@ -1,0 +1,29 @@
+/** A merge for a person to begin with. Unlike the nodes' rule, it does not give up at a clash. */
+
+import type { Difference, FieldValue } from '../../src/document/differences.ts';
+import { writeJsonText } from '../../src/document/json-text.ts';
+import type { JsonObject } from '../../src/document/json-values.ts';
+
+/** Nodes send members in one order, so equal values have equal texts. */
+function changesOf({ before, values }: Difference): readonly FieldValue[] {
+  const distinct = new Map(values.map((value) => [writeJsonText(value), value]));
+  distinct.delete(writeJsonText(before));
+  return [...distinct.values()];
+}
+
+export function isClash(difference: Difference): boolean {
+  return changesOf(difference).length > 1;
+}
+
+/** Changes `content`, which is that of any side: each field gets the value of the first side that changed it. */
+export function applyChanges(content: JsonObject, differences: readonly Difference[]): JsonObject {
+  for (const difference of differences) {
+    const [change = difference.before] = changesOf(difference);
+    const name = difference.path.at(-1)!;
+    const parent = difference.path.slice(0, -1).reduce((outer, step) => outer[step] as JsonObject, content);
+    if (change.kind === 'missing') Reflect.deleteProperty(parent, name);
+    // An assignment would not make a member called `__proto__`.
+    else Object.defineProperty(parent, name, { value: change.value, enumerable: true });
+  }
+  return content;
+}

@@ -1,0 +1,66 @@
+import { dictionary } from '../../examples/shared/language.ts';
+
+export const words = dictionary({
+  en: {
+    conflicts: 'Conflicts',
+    about:
+      'A conflict comes about when two places edit the same revision. Both edits stay until somebody decides.',
+    searched: (count: string) => `Databases searched: ${count}`,
+    again: 'Search again',
+    none: 'No conflicts.',
+    document: 'Document',
+    sides: 'Sides',
+    base: 'Base',
+    baseIs: 'The revision from which the sides come',
+    noBase: 'The sides have no common revision whose content this node has.',
+    side: (number: number) => `Side ${number}`,
+    keep: (number: number) => `Keep side ${number}`,
+    wins: 'readers see this',
+    byHand: 'Merge by hand',
+    proposal:
+      'The text has the changes of all sides, and so do the attachments. Where they clash, it has those of the first side that made one.',
+    saveMerge: 'Settle with this text',
+    discard: 'Discard my text',
+    settled: 'Settled. One revision takes the place of all sides, on every node.',
+    undo: 'Undo',
+    undone: 'Undone. Readers see the content of side 1 again. You can still choose another side.',
+    noConflict: 'This document has no conflict.',
+    open: 'Open the document',
+    others: 'Other conflicts',
+    changed:
+      'Somebody changed the document meanwhile, so nothing was written. The page now shows its present state.',
+    staleDraft: 'The sides have changed since you began this text. Check it against them.',
+    hidden: (count: number) =>
+      `Further sides, too many or too large to show: ${count}. Settling ends them too.`,
+  },
+  ko: {
+    conflicts: '충돌',
+    about: '두 곳에서 같은 리비전을 고치면 충돌이 생깁니다. 누군가 결정할 때까지 두 편집 모두 남아 있습니다.',
+    searched: (count) => `데이터베이스 ${count}개 확인`,
+    again: '다시 찾기',
+    none: '충돌이 없습니다.',
+    document: '문서',
+    sides: '버전',
+    base: '공통 조상',
+    baseIs: '버전이 갈라지기 전의 리비전',
+    noBase: '이 노드에는 공통 조상의 내용이 없습니다.',
+    side: (number) => `버전 ${number}`,
+    keep: (number) => `버전 ${number} 남기기`,
+    wins: '지금 보이는 버전',
+    byHand: '직접 병합',
+    proposal:
+      '첨부 파일을 포함해 모든 버전의 변경을 합쳤습니다. 변경이 겹치는 곳은 앞 번호 버전을 따랐습니다.',
+    saveMerge: '이 내용으로 해결',
+    discard: '편집 취소',
+    settled: '해결했습니다. 모든 노드에서 리비전 하나로 합쳐집니다.',
+    undo: '되돌리기',
+    undone: '되돌렸습니다. 다시 버전 1의 내용이 보입니다. 다른 버전을 고를 수도 있습니다.',
+    noConflict: '이 문서에는 충돌이 없습니다.',
+    open: '문서 열기',
+    others: '다른 충돌 보기',
+    changed: '그사이 문서가 바뀌어 아무것도 저장하지 않았습니다. 현재 상태를 다시 불러왔습니다.',
+    staleDraft: '편집을 시작한 뒤 버전이 바뀌었습니다. 빠진 내용이 없는지 확인하세요.',
+    hidden: (count) =>
+      `너무 많거나 커서 표시하지 못한 버전이 ${count}개 있습니다. 해결하면 이 버전들도 함께 닫힙니다.`,
+  },
+});

@@ -1,0 +1,69 @@
+import type { Answer } from '../parts/answers.ts';
+import { shownBytes, shownCount } from '../parts/figures.ts';
+import { Listing, type Rows } from '../parts/listing.tsx';
+import { linkTo } from '../shell/place.ts';
+import type { DatabaseRow, Replication } from './infos.ts';
+import { words } from './words.ts';
+
+interface DatabaseTableProps {
+  readonly of: Answer<Rows<DatabaseRow>>;
+  readonly empty: string;
+  /** The page to which a name leads. */
+  readonly opens: string;
+}
+
+export function DatabaseTable({ opens, ...listing }: DatabaseTableProps) {
+  const { name, strategy, size, tabs } = words();
+  return (
+    <Listing
+      {...listing}
+      columns={[
+        [name],
+        [strategy, 'wide-only'],
+        [tabs.documents, 'number'],
+        [size, 'number wide-only'],
+        [tabs.conflicts, 'number'],
+      ]}
+    >
+      {({ key: db, info }) => (
+        <tr key={db}>
+          <th scope="row">
+            <a href={linkTo(opens, { db })}>{db}</a>
+          </th>
+          <td class="wide-only">
+            <Strategy db={db} replication={info?.replication} />
+          </td>
+          <td class="number">{shownCount(info?.doc_count)}</td>
+          <td class="number wide-only">{info && shownBytes(info.sizes.active)}</td>
+          <td class="number">
+            {info?.open_conflicts ? (
+              <a class="badge warn" href={linkTo('conflicts', { db })}>
+                {shownCount(info.open_conflicts)}
+              </a>
+            ) : (
+              <span class="quiet">{shownCount(info?.open_conflicts)}</span>
+            )}
+          </td>
+        </tr>
+      )}
+    </Listing>
+  );
+}
+
+export function Strategy({
+  db,
+  replication,
+}: {
+  readonly db: string;
+  readonly replication: Replication | undefined;
+}) {
+  // Each node has a `_replicator` of its own.
+  if (replication === undefined || db === '_replicator') return null;
+  const { strategy, ack, resolver, n, r, w } = replication;
+  return (
+    <span>
+      <span class={`badge ${strategy}`}>{words().strategies[strategy]}</span>{' '}
+      <small>{n === undefined ? (ack ?? resolver) : `N ${n} · R ${r} · W ${w}`}</small>
+    </span>
+  );
+}

@@ -1,0 +1,54 @@
+/** The figures of databases. */
+
+import { knownNodes } from '../api/nodes.ts';
+import { pathOf, type Query } from '../api/paths.ts';
+import { ask, Refusal } from '../api/requests.ts';
+
+export interface Replication {
+  readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
+  readonly ack?: string;
+  readonly resolver?: string;
+  readonly n?: number;
+  readonly r?: number;
+  readonly w?: number;
+}
+
+export interface Info {
+  readonly doc_count: number;
+  readonly open_conflicts?: number;
+  readonly sizes: { readonly active: number };
+  readonly replication?: Replication;
+}
+
+export interface DatabaseRow {
+  readonly key: string;
+  /** Undefined while no whole replica answers. */
+  readonly info?: Info | undefined;
+}
+
+/** Figures may be a moment old, so that they are there while nobody leads. */
+const anyAge = { consistency: 'eventual' };
+
+export function readInfo(db: string, signal: AbortSignal): Promise<Info> {
+  return ask(pathOf(db), { query: anyAge, signal });
+}
+
+export async function listDatabases(range: Query, signal: AbortSignal): Promise<readonly DatabaseRow[]> {
+  const rows = await ask<DatabaseRow[]>('_dbs_info', { query: { ...range, ...anyAge }, signal });
+  return Promise.all(rows.map((row) => (mayBeElsewhere(row) ? fromOwner(row.key, signal) : row)));
+}
+
+/** A node lists a leaderless database as empty when it holds no replica of it. */
+function mayBeElsewhere({ info }: DatabaseRow): boolean {
+  const copies = info?.replication?.n;
+  return info?.doc_count === 0 && copies !== undefined && copies !== knownNodes.peek().length;
+}
+
+async function fromOwner(key: string, signal: AbortSignal): Promise<DatabaseRow> {
+  try {
+    return { key, info: await readInfo(key, signal) };
+  } catch (error) {
+    if (error instanceof Refusal) return { key };
+    throw error;
+  }
+}

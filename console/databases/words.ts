@@ -1,0 +1,40 @@
+import { dictionary } from '../../examples/shared/language.ts';
+
+export const words = dictionary({
+  en: {
+    databases: 'Databases',
+    find: 'Name begins with…',
+    none: 'No database has such a name.',
+    name: 'Name',
+    strategy: 'Strategy',
+    size: 'Size',
+    open: 'Open',
+    byName: 'Only admins see the list. Open a database of which you are a member.',
+    tabs: { documents: 'Documents', changes: 'Changes', conflicts: 'Conflicts', members: 'Members' },
+    strategies: {
+      'single-leader': 'Single-leader',
+      'multi-leader': 'Multi-leader',
+      leaderless: 'Leaderless',
+    },
+    documents: (count: string) => `${count} ${count === '1' ? 'document' : 'documents'}`,
+    deleting: 'All nodes delete this database with its documents. Only a backup brings it back.',
+    repeat: 'Type its name',
+    otherName: 'That is not the name of this database.',
+  },
+  ko: {
+    databases: '데이터베이스',
+    find: '이름 앞부분으로 찾기',
+    none: '그런 이름의 데이터베이스가 없습니다.',
+    name: '이름',
+    strategy: '복제 방식',
+    size: '크기',
+    open: '열기',
+    byName: '목록은 관리자만 볼 수 있습니다. 구성원으로 등록된 데이터베이스를 이름으로 여세요.',
+    tabs: { documents: '문서', changes: '변경', conflicts: '충돌', members: '구성원' },
+    strategies: { 'single-leader': '단일 리더', 'multi-leader': '다중 리더', leaderless: '리더 없음' },
+    documents: (count) => `문서 ${count}개`,
+    deleting: '모든 노드에서 이 데이터베이스와 문서를 삭제합니다. 백업이 없으면 되살릴 수 없습니다.',
+    repeat: '확인을 위해 이름을 입력하세요',
+    otherName: '데이터베이스 이름과 다릅니다.',
+  },
+});

@@ -1,0 +1,38 @@
+import { useState } from 'preact/hooks';
+import { createStored } from '../documents/stored.ts';
+import { words } from '../documents/words.ts';
+import { draftOf, type Typed } from '../json/drafts.ts';
+import { Editor } from '../json/editor.tsx';
+import { useAction } from '../parts/answers.ts';
+import { Field } from '../parts/field.tsx';
+import { Problem } from '../parts/problem.tsx';
+import { go, linkTo } from '../shell/place.ts';
+
+export function NewDocument({ db }: { readonly db: string }) {
+  const draft = draftOf('new', db);
+  const [start] = useState({ text: draft.peek()?.text ?? '{\n  \n}' });
+  const [id, setId] = useState('');
+  const action = useAction();
+  const type = (text: Typed) => {
+    draft.value = { text, base: '' };
+  };
+  const create = async () => {
+    const written = await createStored({ db, id: id.trim() }, String((draft.value ?? start).text));
+    draft.value = undefined;
+    go(linkTo('document', { db, id: written.id }));
+  };
+  const save = () => action.run(create);
+  return (
+    <section class="card">
+      <h2>{words().add}</h2>
+      <Field label={words().newId} value={id} onInput={(event) => setId(event.currentTarget.value)} />
+      <Editor start={start} onChange={type} onSave={save} />
+      <Problem of={action} />
+      <p>
+        <button type="button" class="main" aria-busy={action.isBusy} onClick={save}>
+          {words().save}
+        </button>
+      </p>
+    </section>
+  );
+}

@@ -1,0 +1,75 @@
+/** The revisions as a list of links, with their branches drawn beside it. */
+
+import { RevisionName, shortRevision, shownAuthor } from '../documents/revision-name.tsx';
+import { words } from '../documents/words.ts';
+import { linkWith, place } from '../shell/place.ts';
+import type { History, ListedRevision } from './history.ts';
+import { type Line, layOut } from './lanes.ts';
+
+/** In rem, as in the style sheet. A lane is 1 wide. */
+const rowHeight = 3;
+const tones = { winner: 'good', conflict: 'warn', deleted: 'bad', gone: 'gone', earlier: '' };
+
+export function RevisionGraph({ history: { rev: winner, revisions } }: { readonly history: History }) {
+  const { lanes, lines } = layOut(revisions);
+  const width = Math.max(0, ...lanes, ...lines.map(({ lane }) => lane)) + 1;
+  const height = revisions.length * rowHeight;
+  return (
+    <div class="graph">
+      <svg
+        aria-hidden="true"
+        viewBox={`-0.5 ${-rowHeight / 2} ${width} ${height}`}
+        style={{ width: `${width}rem`, height: `${height}rem` }}
+      >
+        <path d={lines.map((line) => curveOf(line, lanes)).join('')} />
+        {revisions.map((revision, row) => (
+          <circle
+            key={revision.rev}
+            cx={lanes[row]}
+            cy={row * rowHeight}
+            r={0.32}
+            class={tones[standingOf(revision, winner)]}
+          />
+        ))}
+      </svg>
+      <ol>
+        {revisions.map((revision) => (
+          <Row key={revision.rev} revision={revision} winner={winner} />
+        ))}
+      </ol>
+    </div>
+  );
+}
+
+function curveOf({ from, to, lane }: Line, lanes: readonly number[]): string {
+  const [start, end] = [lanes[from], lanes[to] ?? lane];
+  const [top, bottom, bend] = [from * rowHeight, to * rowHeight, rowHeight / 2];
+  return `M${start} ${top}Q${lane} ${top} ${lane} ${top + bend}V${bottom - bend}Q${lane} ${bottom} ${end} ${bottom}`;
+}
+
+function standingOf({ rev, deleted, leaf, available }: ListedRevision, winner: string) {
+  if (deleted) return 'deleted';
+  if (leaf) return rev === winner ? 'winner' : 'conflict';
+  return available ? 'earlier' : 'gone';
+}
+
+function Row({ revision, winner }: { readonly revision: ListedRevision; readonly winner: string }) {
+  const { rev, parents, available } = revision;
+  const standing = standingOf(revision, winner);
+  return (
+    <li>
+      <a
+        href={available ? linkWith({ rev, with: undefined }) : undefined}
+        aria-current={rev === place.value.query.rev}
+      >
+        <span>
+          <RevisionName rev={rev} />{' '}
+          {standing !== 'earlier' && <span class={`badge ${tones[standing]}`}>{words()[standing]}</span>}{' '}
+          {parents.length > 1 && <span class="badge">{words().merge}</span>}
+        </span>
+        <small>{shownAuthor(revision)}</small>
+        {parents.length > 0 && <span class="unseen">← {parents.map(shortRevision).join(', ')}</span>}
+      </a>
+    </li>
+  );
+}

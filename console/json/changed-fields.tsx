@@ -1,0 +1,69 @@
+/** Fields of a document, with the words marked that were added and removed. */
+
+import { useMemo } from 'preact/hooks';
+import { dictionary } from '../../examples/shared/language.ts';
+import type { FieldValue } from '../../src/document/differences.ts';
+import { writeFieldPath } from '../../src/document/field-paths.ts';
+import { writeJsonText } from '../../src/document/json-text.ts';
+import { marksOf } from './marks.ts';
+
+const words = dictionary({
+  en: {
+    missing: 'not there',
+    equal: 'The contents are equal.',
+    clash: 'clash',
+    more: (count: number) => `Further fields that differ: ${count}`,
+  },
+  ko: {
+    missing: '없음',
+    equal: '내용이 같습니다.',
+    clash: '겹침',
+    more: (count) => `서로 다른 필드가 ${count}개 더 있습니다.`,
+  },
+});
+
+const fieldsMax = 100;
+
+export interface ChangedField {
+  readonly path: readonly string[];
+  readonly before: FieldValue;
+  readonly after: FieldValue;
+  readonly isClash?: boolean;
+}
+
+export function ChangedFields({ fields }: { readonly fields: readonly ChangedField[] }) {
+  if (fields.length === 0) return <p class="quiet">{words().equal}</p>;
+  return (
+    <div>
+      <dl class="fields">
+        {fields.slice(0, fieldsMax).map((field) => (
+          <ShownField key={writeFieldPath(field.path)} {...field} />
+        ))}
+      </dl>
+      {fields.length > fieldsMax && <p class="note warn">{words().more(fields.length - fieldsMax)}</p>}
+    </div>
+  );
+}
+
+function ShownField({ path, before, after, isClash }: ChangedField) {
+  const marks = useMemo(() => marksOf(textOf(before), textOf(after)), [before, after]);
+  return (
+    <div>
+      <dt>
+        {writeFieldPath(path)} {isClash && <span class="badge warn">{words().clash}</span>}
+      </dt>
+      <dd class="mono">
+        {marks.map(({ kind, text }) =>
+          kind === 'added' ? <ins>{text}</ins> : kind === 'removed' ? <del>{text}</del> : text,
+        )}
+        {after.kind === 'missing' && <i class="quiet">{words().missing}</i>}
+      </dd>
+    </div>
+  );
+}
+
+/** Strings keep their line breaks, so that prose reads as prose. */
+function textOf(field: FieldValue): string {
+  if (field.kind === 'missing') return '';
+  return typeof field.value === 'string' ? `"${field.value}"` : writeJsonText(field.value);
+}

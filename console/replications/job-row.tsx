@@ -1,0 +1,121 @@
+import { ask } from '../api/requests.ts';
+import { changeMembers, deleteStored, readStored } from '../documents/stored.ts';
+import { useAction } from '../parts/answers.ts';
+import { DeleteButton } from '../parts/delete-button.tsx';
+import { shownCount } from '../parts/figures.ts';
+import { Problem } from '../parts/problem.tsx';
+import { linkTo } from '../shell/place.ts';
+import { words } from './words.ts';
+
+const tones = {
+  current: 'good',
+  completed: 'good',
+  running: '',
+  initializing: '',
+  pending: 'warn',
+  paused: 'warn',
+  crashing: 'bad',
+  failed: 'bad',
+};
+type State = keyof typeof tones;
+
+/** A row of `/_scheduler/docs` or `/_scheduler/jobs`. */
+export interface Job {
+  readonly id: string | null;
+  readonly doc_id: string | null;
+  readonly source: string | null;
+  readonly target: string | null;
+  readonly peer?: string;
+  readonly pid?: string | null;
+  readonly state?: State;
+  readonly info: {
+    readonly error?: string;
+    readonly changes_pending?: number | null;
+    readonly docs_written?: number;
+    readonly doc_write_failures?: number;
+    readonly refused_docs?: readonly { readonly id: string; readonly reason: string }[];
+  } | null;
+}
+
+interface JobProps {
+  readonly job: Job;
+  readonly onChange: () => void;
+}
+
+function stateOf({ state, info, pid }: Job): State {
+  if (state !== undefined && state !== 'running') return state;
+  if (info?.error !== undefined) return 'crashing';
+  if (pid === null) return 'pending';
+  return info?.changes_pending === 0 ? 'current' : 'running';
+}
+
+export function JobRow({ job, onChange }: JobProps) {
+  const { doc_id: id, source, target, peer, info } = job;
+  const state = stateOf(job);
+  return (
+    <tr>
+      <th scope="row">
+        {id !== null && <a href={linkTo('document', { db: '_replicator', id })}>{id}</a>}
+        <p>
+          {peer ?? source} → {target}
+        </p>
+        {info?.error && <p class="error">{info.error}</p>}
+        {Boolean(info?.doc_write_failures) && (
+          <details>
+            <summary class="error">
+              {words().refused}: {shownCount(info?.doc_write_failures)}
+            </summary>
+            {info?.refused_docs?.map((refused) => (
+              <p key={refused}>
+                <code>{refused.id}</code> {refused.reason}
+              </p>
+            ))}
+          </details>
+        )}
+      </th>
+      <td>
+        <span class={`badge ${tones[state]}`}>{words().states[state]}</span>
+      </td>
+      <td class="number wide-only">{shownCount(info?.changes_pending)}</td>
+      <td class="number wide-only">{shownCount(info?.docs_written)}</td>
+      <td>{peer === undefined && <JobActions job={job} onChange={onChange} />}</td>
+    </tr>
+  );
+}
+
+function JobActions({ job, onChange }: JobProps) {
+  const action = useAction();
+  const address = job.doc_id === null ? undefined : { db: '_replicator', id: job.doc_id };
+  const verb = verbOf(job);
+  const act = () =>
+    address === undefined
+      ? ask('_replicate', { method: 'POST', body: { replication_id: job.id, cancel: true } })
+      : changeMembers(address, {
+          _replication_state: verb === 'pause' ? 'paused' : undefined,
+          _replication_state_reason: undefined,
+          _replication_state_time: undefined,
+          _replication_stats: undefined,
+        });
+  return (
+    <div class="row-actions">
+      <button type="button" aria-busy={action.isBusy} onClick={() => action.run(() => act().then(onChange))}>
+        {words()[verb]}
+      </button>
+      {address && (
+        <DeleteButton
+          name={address.id}
+          onDelete={() => readStored(address).then(deleteStored).then(onChange)}
+        >
+          <p>{words().deleting}</p>
+        </DeleteButton>
+      )}
+      <Problem of={action} />
+    </div>
+  );
+}
+
+function verbOf({ doc_id: id, state }: Job) {
+  if (id === null) return 'stop';
+  if (state === 'paused') return 'resume';
+  return state === 'completed' || state === 'failed' ? 'again' : 'pause';
+}

@@ -1,0 +1,110 @@
+/** Which page an address shows, and the links to the pages. */
+
+import type { FunctionComponent } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { dictionary } from '../../examples/shared/language.ts';
+import { isAdmin, person } from '../api/session.ts';
+import { ClusterPage } from '../cluster/cluster-page.tsx';
+import { AllConflictsPage, ConflictsPage } from '../conflicts/conflict-lists.tsx';
+import { DatabaseFrame } from '../databases/database-frame.tsx';
+import { DatabasesPage } from '../databases/databases-page.tsx';
+import { lazy } from '../parts/lazy.tsx';
+import { linkBack, place } from './place.ts';
+
+const words = dictionary({
+  en: {
+    pages: 'Pages',
+    cluster: 'Cluster',
+    databases: 'Databases',
+    conflicts: 'Conflicts',
+    replications: 'Replications',
+    trace: 'Trace',
+    access: 'Access',
+    laboratory: 'Laboratory',
+  },
+  ko: {
+    pages: '페이지',
+    cluster: '클러스터',
+    databases: '데이터베이스',
+    conflicts: '충돌',
+    replications: '복제',
+    trace: '쓰기 추적',
+    access: '접근 권한',
+    laboratory: '실험실',
+  },
+});
+
+const sections = {
+  cluster: ClusterPage,
+  databases: DatabasesPage,
+  conflicts: AllConflictsPage,
+  replications: lazy(async () => (await import('../replications/replications-page.tsx')).ReplicationsPage),
+  trace: lazy(async () => (await import('../trace/trace-page.tsx')).TracePage),
+  access: lazy(async () => (await import('../access/access-page.tsx')).AccessPage),
+};
+type Section = keyof typeof sections;
+
+const pagesOfDatabase = new Map<string, FunctionComponent<{ readonly db: string }>>([
+  ['documents', lazy(async () => (await import('../documents/documents-page.tsx')).DocumentsPage)],
+  ['document', lazy(async () => (await import('../document/document-page.tsx')).DocumentPage)],
+  ['changes', lazy(async () => (await import('../documents/changes-page.tsx')).ChangesPage)],
+  ['conflicts', ConflictsPage],
+  ['members', lazy(async () => (await import('../access/members-page.tsx')).MembersPage)],
+]);
+
+function allowedSections(): readonly Section[] {
+  if (isAdmin.value) return Object.keys(sections) as Section[];
+  return person.value?.name ? ['databases', 'access'] : ['databases'];
+}
+
+function presentSection(): Section {
+  const { page, query } = place.value;
+  if (query.db && pagesOfDatabase.has(page)) return 'databases';
+  return allowedSections().find((section) => section === page) ?? allowedSections()[0]!;
+}
+
+export function Navigation() {
+  const present = presentSection();
+  return (
+    <nav class="sections" aria-label={words().pages}>
+      {allowedSections().map((section) => (
+        <a key={section} href={linkBack(section)} aria-current={section === present && 'page'}>
+          {words()[section]}
+        </a>
+      ))}
+      <a href="#lab">{words().laboratory}</a>
+    </nav>
+  );
+}
+
+export function PresentPage() {
+  const {
+    page,
+    query: { db, id },
+  } = place.value;
+  const section = presentSection();
+  useArrival(
+    [page, section === 'databases' && [db, id]].join(),
+    [id, db, words()[section], 'Tercet'].filter(Boolean).join(' · '),
+  );
+  const [OfDatabase, Page] = [pagesOfDatabase.get(page), sections[section]];
+  if (!db || OfDatabase === undefined) return <Page />;
+  return (
+    <DatabaseFrame key={db} db={db}>
+      <OfDatabase db={db} />
+    </DatabaseFrame>
+  );
+}
+
+/** Does what a browser does for a new page: it names the tab, and the keyboard begins at the top. */
+function useArrival(key: string, title: string): void {
+  const last = useRef(key);
+  useLayoutEffect(() => {
+    document.title = title;
+    if (last.current === key) return;
+    last.current = key;
+    const main = document.querySelector('main')!;
+    main.scrollTo(0, 0);
+    main.focus();
+  }, [key, title]);
+}

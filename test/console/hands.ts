@@ -1,0 +1,51 @@
+/** Two ways to use a page, so that one test shows a task by mouse and by keyboard. */
+
+import type { Locator, Page } from 'playwright-core';
+
+const tabsMax = 120;
+
+export interface Hands {
+  readonly page: Page;
+  press(name: string): Promise<void>;
+  follow(name: string | RegExp): Promise<void>;
+  /** Replaces the text of the field with this label. */
+  type(label: string | Locator, text: string): Promise<void>;
+  /** Waits until the page has this text. */
+  see(text: string | RegExp): Promise<void>;
+}
+
+export function handsOn(page: Page, by: 'mouse' | 'keyboard'): Hands {
+  const reach = (target: Locator) => (by === 'mouse' ? target.click() : tabTo(target));
+  const use = async (role: 'button' | 'link', name: string | RegExp) => {
+    await reach(page.getByRole(role, { name, exact: true }).last());
+    if (by === 'keyboard') await page.keyboard.press('Enter');
+  };
+  return {
+    page,
+    press: (name) => use('button', name),
+    follow: (name) => use('link', name),
+    async type(label, text) {
+      await reach(typeof label === 'string' ? page.getByLabel(label, { exact: true }) : label);
+      await page.keyboard.press('ControlOrMeta+a');
+      await page.keyboard.insertText(text);
+    },
+    see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
+  };
+}
+
+/** Presses Tab, or Shift and Tab for a target above the focus. */
+async function tabTo(target: Locator): Promise<void> {
+  await target.waitFor();
+  for (let tabs = 0; tabs < tabsMax; tabs += 1) {
+    const key = await target.evaluateAll(([element]) => {
+      if (element.matches(':focus')) return undefined;
+      const position = element.ownerDocument.activeElement.compareDocumentPosition(
+        element.getRootNode().host ?? element,
+      );
+      return position & element.DOCUMENT_POSITION_PRECEDING ? 'Shift+Tab' : 'Tab';
+    });
+    if (key === undefined) return;
+    await target.page().keyboard.press(key);
+  }
+  throw new Error(`The keyboard does not reach ${target}.`);
+}

@@ -1,0 +1,202 @@
+/** The pages about data when sessions end, others write, data is large and nodes stop; and their pictures. */
+
+import type { Browser, BrowserContextOptions } from 'playwright-core';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { launchChromium } from '../end-to-end/chromium.ts';
+import { type Hands, handsOn } from './hands.ts';
+import { addRevision, createConflict, createOrders, longNumber } from './orders.ts';
+import { openSite, type Site } from './site.ts';
+import { inspect, signIn, visit } from './visit.ts';
+
+let browser: Browser;
+let site: Site;
+
+beforeAll(async () => {
+  [browser, site] = await Promise.all([
+    launchChromium(),
+    openSite({ admins: { root: 'secret' }, corsOrigins: ['loopback'] }),
+  ]);
+  await createOrders(site, 'orders');
+  await createOrders(site, 'notes', 'multi-leader');
+  await createOrders(site, 'carts', 'leaderless');
+  await createConflict(site, 'notes', 'dinner');
+  await site.call('PUT', '/_users/org.couchdb.user:anna', {
+    type: 'user',
+    name: 'anna',
+    roles: ['staff'],
+    password: 'sesame',
+  });
+  await site.call('PUT', '/orders/_security', { members: { roles: ['staff'] } });
+  await site.call(
+    'PUT',
+    '/_replicator/archive',
+    { source: 'orders', target: 'archive', create_target: true },
+    2,
+  );
+  await site.call('PUT', '/_replicator/imports', { source: 'inbox', target: 'orders', continuous: true }, 2);
+});
+afterAll(() => Promise.all([browser.close(), site.close()]));
+
+const addressOf = (place: string) => `${site.proxied}/_console/#/${place}`;
+
+async function open(place: string, options: BrowserContextOptions = {}): Promise<Hands> {
+  const page = await visit(browser, addressOf(place), options);
+  await signIn(page, 'root', 'secret');
+  return handsOn(page, 'mouse');
+}
+
+/** Each page, with an element that it has when it is whole. */
+const pictures = [
+  ['databases', 'databases', 'td .leaderless'],
+  ['documents', 'documents?db=orders&fields=total,address.city', 'td.mono'],
+  ['document', 'document?db=notes&id=dinner', '.graph a'],
+  ['changes', 'changes?db=carts', '.arriving'],
+  ['conflict', 'conflicts?db=notes&id=dinner', '.sides'],
+  ['conflicts', 'conflicts', 'td a.badge'],
+  ['replications', 'replications', 'th :text("inbox").error'],
+  ['members', 'members?db=orders', 'textarea'],
+  ['access', 'access', 'td :text("staff")'],
+] as const;
+
+test.each(['en', 'ko'])(
+  'the pages have no barriers in the language %s',
+  { timeout: 120_000 },
+  async (locale) => {
+    const { page } = await open('databases', { locale });
+    // The languages share the pages, unless all pictures are wanted.
+    const own = pictures.filter(
+      (_, at) => process.env.TERCET_SCREENS === 'all' || (at % 2 === 0) === (locale === 'en'),
+    );
+    for (const [name, place, sign] of own) {
+      await page.goto(addressOf(place));
+      await page.locator(sign).first().waitFor();
+      await inspect(page, `console/${name}-${locale}`);
+    }
+    if (locale === 'en') {
+      await page.goto(addressOf('document?db=notes&id=dinner'));
+      await page.locator('.graph a').first().click();
+      await page.locator('ins').first().waitFor();
+      await inspect(page, 'console/comparison-en');
+    } else {
+      await page.goto(addressOf('databases'));
+      await page.getByRole('button', { name: '새 데이터베이스' }).click();
+      await inspect(page, 'console/new-database-ko');
+    }
+  },
+);
+
+test('the first view has less than 60 kB', async () => {
+  const { page } = await open('');
+  await page.getByRole('heading', { level: 1 }).waitFor({ state: 'attached' });
+  const sizes = await page.evaluate<number[]>(
+    'performance.getEntries().filter(({ name }) => name.includes("/_console/")).map((file) => file.encodedBodySize)',
+  );
+  expect(sizes.filter((size) => size > 0).length).toBeGreaterThan(2);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(60_000);
+});
+
+test('a text outlasts a fault in it, another page, the end of the session and the edit of somebody else', async () => {
+  const { page, press, follow, type, see } = await open(
+    'documents?db=orders&selector={"total":{"$gte":100}}&fields=rev',
+  );
+  await follow('Next');
+  expect(await page.getByRole('row', { name: 'order-136' }).innerText()).toMatch(/"a field"\s+1-/);
+  const secondPage = page.url();
+  await follow('order-136');
+  await type('JSON', '{"total": 1,}');
+  await press('Save');
+  await see(/not JSON.*comma/);
+  await type('JSON', '{"total": 1}');
+  await follow('Documents');
+  expect(page.url()).toBe(secondPage);
+  await follow('order-136');
+  await see('Not saved');
+  await see(/^current$/);
+
+  const stored = () => site.call('GET', '/orders/order-136');
+  await site.call('PUT', '/orders/order-136', { ...JSON.parse(await stored()), note: 'urgent' });
+  // The session ends exactly at this write, whatever else the page asks meanwhile.
+  await page.route(
+    (url) => url.pathname.endsWith('/orders') && url.search === '',
+    async (route) => {
+      await page.context().clearCookies();
+      await route.fulfill({
+        response: await route.fetch({ headers: { 'content-type': 'application/json' } }),
+      });
+    },
+    { times: 1 },
+  );
+  await press('Save');
+  await signIn(page, 'root', 'secret');
+  await see('urgent');
+  expect(await stored()).toContain('urgent');
+  await press('Save my text anyway');
+  await expect.poll(stored).toContain('"total":1}');
+});
+
+test('a side that the person has not seen is not settled, and a deleted document comes back', async () => {
+  await createConflict(site, 'orders', 'late');
+  const { press, follow, see } = await open('conflicts?db=orders&id=late');
+  await see('Keep side 2');
+  await addRevision(site, 'orders', 'late', ['9', '0'], { title: 'Breakfast' });
+  await press('Keep side 2');
+  await see('nothing was written');
+  await press('Keep side 3');
+  await see('Settled.');
+  await follow('Open the document');
+  await press('Delete late');
+  await press('Delete');
+  await follow(/^4-.*deleted/);
+  await see('_deleted');
+  await follow(/^2-9/);
+  await see('guests');
+  await press('Copy to the editor');
+  await press('Save');
+  await expect
+    .poll(() => site.call('GET', '/orders/late?conflicts=true'))
+    .toContain(`","account":${longNumber},"title":"Breakfast"}`);
+});
+
+test('a document of 5 MB is listed without its body, and keeps every value that was not edited', async () => {
+  const rows = Array.from(
+    { length: 60_000 },
+    (_, at) => `{"id":${longNumber}${at},"part":0.10000000000000000001,"text":"가\\n\\"${at}"}`,
+  );
+  const members = `"rows":[${rows}]}`;
+  await site.call('PUT', '/orders/large', `{${members}`);
+  const { page, follow, see } = await open('documents?db=orders');
+  await see(/^large$/);
+  expect(await page.evaluate('performance.getEntries().some((each) => each.decodedBodySize > 1e6)')).toBe(
+    false,
+  );
+  await follow('large');
+  await page.getByLabel('JSON').press('ArrowRight');
+  expect(await page.locator('.cm-line').count()).toBeLessThan(500);
+  await page.keyboard.insertText('"a": 1,');
+  await page.keyboard.press('ControlOrMeta+s');
+  await see(/^Saved$/);
+  expect((await site.call('GET', '/orders/large')).includes(`"a":1,${members}`)).toBe(true);
+});
+
+test('a user sees only what a user may do, and the reason of a refusal', async () => {
+  const { page, press, follow, type, see } = handsOn(await visit(browser, addressOf('')), 'mouse');
+  await signIn(page, 'anna', 'sesame');
+  expect(await page.getByRole('navigation').getByRole('link').allInnerTexts()).toEqual([
+    'Databases',
+    'Access',
+    'Laboratory',
+  ]);
+  await type('Name', 'notes');
+  await press('Open');
+  await see('You are not allowed to access this db.');
+  await page.goto(addressOf('members?db=orders'));
+  await see('Admins of this database');
+  expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
+  await follow('Access');
+  await press('Change my password');
+  await type('New password', 'barley');
+  await press('Save');
+  await see(/^Saved$/);
+  await press('Sign out');
+  await signIn(page, 'anna', 'barley');
+});
