@@ -255,7 +255,7 @@ export class DatabaseClient<Body extends object> {
     content: Blob | Uint8Array,
     options: Transfer & WriteOptions & { readonly type?: string } = {},
   ): Promise<Written> {
-    const blob = content instanceof Blob ? content : new Blob([content]);
+    const blob = content instanceof Blob ? content : new Blob([content as Uint8Array<ArrayBuffer>]);
     const headers = { 'content-type': options.type ?? (blob.type || 'application/octet-stream') };
     const path = `/${attachmentPath(id, name)}`;
     const written = await this.#write(

@@ -39,5 +39,5 @@ export async function download(
     if (bytes < total) onProgress?.(bytes, total);
   }
   onProgress?.(bytes, bytes);
-  return new Blob(pieces, { type: headers.get('content-type') ?? '' });
+  return new Blob(pieces as Uint8Array<ArrayBuffer>[], { type: headers.get('content-type') ?? '' });
 }

@@ -17,15 +17,15 @@ import {
   decodeSnapshot,
   emptySnapshot,
   encodeSnapshot,
+  type ID,
   mergeDeleteSets,
   type Snapshot,
   snapshot,
 } from 'yjs';
 import { isJsonObject } from './json-values.ts';
 import { textMember, textWith } from './live-text.ts';
+import { deletersIn, historyName, signaturesOf } from './signatures.ts';
 
-/** The name of the list in Yjs. */
-const historyName = 'history';
 /** The last time that a `Date` can hold. */
 const timeMsMax = 8.64e15;
 
@@ -34,6 +34,8 @@ export interface Version {
   readonly timeMs: number | undefined;
   /** The people who made its edits, as far as they are known. */
   readonly by: readonly string[];
+  /** The time of an earlier version that this one brought back. */
+  readonly restoresMs?: number;
 }
 
 /** A version as the list keeps it. */
@@ -55,7 +57,10 @@ export interface Change {
   readonly by?: string;
 }
 
-/** Adds a version with all edits that no other one has. Does nothing when there are none. */
+/**
+ * Adds a version with all edits that no other one has. Does nothing when there are none.
+ * @param state leaves later edits to the next version
+ */
 export function addVersion(
   doc: Doc,
   {
@@ -63,8 +68,9 @@ export function addVersion(
     nameOf,
     timeMs,
   }: Version & { readonly timeMs: number; readonly nameOf: (client: number) => string | undefined },
+  state = snapshot(doc),
 ): void {
-  const edits = newEdits(doc);
+  const edits = newEdits(doc, state);
   if (edits === undefined) return;
   const names = Object.fromEntries(
     [...edits.sv.keys()].flatMap((client) => {
@@ -82,15 +88,34 @@ export function addVersion(
   doc.getArray<Entry>(historyName).push([entry]);
 }
 
-/** Only live editing adds versions. */
+/** Only editors that hold the state add versions and signatures. */
 export function wasEditedLive(doc: Doc): boolean {
   return doc.getArray(historyName).length > 0;
 }
 
 /** Oldest first. */
 export function versionsOf(doc: Doc): readonly Version[] {
-  const versions: Version[] = entriesOf(doc).map(({ by, timeMs }) => ({ by, timeMs }));
-  return newEdits(doc) === undefined ? versions : [...versions, { by: [], timeMs: undefined }];
+  const latest = newEdits(doc);
+  const entries = [...entriesOf(doc), ...(latest ? [{ by: [], timeMs: undefined, state: latest }] : [])];
+  const versions: Version[] = entries.map(({ by, timeMs }) => ({ by, timeMs }));
+  const names = namesOf(doc);
+  for (const { client, clock, restoresMs } of signaturesOf(doc)) {
+    if (restoresMs === undefined) continue;
+    const at = entries.findIndex(({ state }) => (state.sv.get(client) ?? 0) > clock);
+    if (at >= 0) versions[at] = { ...versions[at]!, restoresMs };
+  }
+  return versions.map((version, at) => {
+    const signers = [...entries[at]!.state.sv.keys()].flatMap((client) => names.get(String(client)) || []);
+    return { ...version, by: [...new Set([...version.by, ...signers])].toSorted() };
+  });
+}
+
+/** The names behind the numbers of authors. A name that a node has noted counts before a signature. */
+function namesOf(doc: Doc): ReadonlyMap<string, string> {
+  return new Map([
+    ...signaturesOf(doc).map(({ client, by }) => [String(client), by] as const),
+    ...entriesOf(doc).flatMap(({ names }) => Object.entries(names)),
+  ]);
 }
 
 /** The text as it was in a version. @param count of the versions up to that one */
@@ -100,18 +125,17 @@ export function textAt(doc: Doc, count: number): string {
 
 /** The text of a later version, with what was added to an earlier one and what was removed. */
 export function changesBetween(doc: Doc, from: number, to: number): readonly Change[] {
-  const names = new Map(entriesOf(doc).flatMap(({ names }) => Object.entries(names)));
+  const names = namesOf(doc);
   const parts: readonly { readonly insert?: unknown; readonly attributes?: { readonly ychange?: Mark } }[] =
-    doc
-      .getText(textMember)
-      .toDelta(
-        stateAt(doc, to),
-        stateAt(doc, from),
-        (change: Mark['change'], { client }: { readonly client: number }) => {
-          const name = names.get(String(client));
-          return { change, ...(name !== undefined && change === 'added' && { by: name }) };
-        },
-      );
+    doc.transact((transaction) => {
+      const deleterOf = deletersIn(transaction);
+      return doc
+        .getText(textMember)
+        .toDelta(stateAt(doc, to), stateAt(doc, from), (change: Mark['change'], id: ID) => {
+          const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
+          return { change, ...(name !== undefined && { by: name }) };
+        });
+    });
   return parts.flatMap(({ attributes, insert }) =>
     typeof insert === 'string' ? [{ text: insert, ...attributes?.ychange }] : [],
   );
@@ -131,7 +155,13 @@ function entriesOf(doc: Doc): readonly ReadEntry[] {
     .getArray(historyName)
     .toArray()
     .flatMap((entry) => readEntry(entry) ?? [])
-    .toSorted((a, b) => a.timeMs - b.timeMs);
+    .toSorted((a, b) => a.timeMs - b.timeMs)
+    .filter((entry, at, all) => !isRepeat(entry, all[at - 1]));
+}
+
+/** Two devices that go on from the same text both make a version of it. */
+function isRepeat(entry: Entry, former: Entry | undefined): boolean {
+  return entry.edits === former?.edits && entry.timeMs === former.timeMs;
 }
 
 /** Undefined for anything that no node has written: editors can write into the list, too. */
@@ -174,10 +204,9 @@ function union(a: Snapshot, b: Snapshot): Snapshot {
 }
 
 /** The edits that no version has. */
-function newEdits(doc: Doc): Snapshot | undefined {
+function newEdits(doc: Doc, present = snapshot(doc)): Snapshot | undefined {
   const entries = entriesOf(doc);
   const known = stateAt(doc, entries.length);
-  const present = snapshot(doc);
   const writers = new Set([doc.clientID, ...entries.map(({ client }) => client)]);
   const clocks = [...present.sv].filter(
     ([client, clock]) => clock > (known.sv.get(client) ?? 0) && !writers.has(client),

@@ -250,6 +250,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'multi-leader',
   ],
   'device/core': ['document'],
+  'device/text': ['document', 'client'],
   'device/ports': ['client', 'device/core'],
   'device/storage': ['document', 'client', 'device/core', 'device/ports'],
   'device/sync': ['document', 'client', 'device/core', 'device/ports', 'device/storage'],

@@ -1,0 +1,189 @@
+/**
+ * `tercet/text`: the text of a draft as a document of Yjs, for editors such as CodeMirror.
+ *
+ *     editor ◄──► Yjs ◄──► draft {"text": "Hello", "yjs": "AAEC…"} ◄──► replica
+ *
+ * Each revision has the true edits, so no merge has to guess them, and the cursor stays at its word when others type.
+ *
+ * 1. An edit of this person is in the draft when its transaction ends.
+ * 2. Reading a text writes nothing. Nor do edits that a provider brings: their author stores them.
+ */
+
+import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
+import { digest128 } from '../../client/sha256.ts';
+import type { Conflict } from '../../client/shapes.ts';
+import { followed, shortenLineEnds } from '../../document/followed-text.ts';
+import type { JsonObject } from '../../document/json-values.ts';
+import {
+  type Change,
+  changesBetween,
+  textAt,
+  type Version,
+  versionsOf,
+} from '../../document/live-history.ts';
+import {
+  copyOf,
+  emptyText,
+  hasAllOf,
+  hasSameText,
+  openBody,
+  openState,
+  plainTextOf,
+  sharedText,
+  storedText,
+  textMember,
+} from '../../document/live-text.ts';
+import { hasTextOrNone, mergedText } from '../../document/merged-text.ts';
+import { type Clash, clashesOf } from '../../document/text-clashes.ts';
+import { differences } from '../../document/text-differences.ts';
+import { aroundPictures } from '../../document/text-pieces.ts';
+import { Restoring, Signing } from './signing.ts';
+
+export type { Change, Version };
+
+export interface TextMembers {
+  readonly text?: string;
+  readonly yjs?: string;
+}
+
+/** The part of a device's draft that a text needs. */
+export interface TextDraft {
+  readonly value: TextMembers | undefined;
+  change(members: TextMembers): void;
+  subscribe(listener: () => void): () => void;
+}
+
+export interface TextOptions {
+  /** The name under which the history shows this person's edits. */
+  readonly author: () => string;
+  /** Called at the person's first edit, and about once a minute while they go on. */
+  readonly onVersion?: () => void;
+}
+
+/**
+ * @example
+ * const draft = memos.draft(id);
+ * await draft.ready;
+ * const text = new SharedText(draft, { author: () => 'Anna' });
+ * text.shared.insert(0, 'Hello');
+ */
+export class SharedText {
+  readonly doc: Doc = emptyText();
+  /** Bind the editor to this. */
+  readonly shared = this.doc.getText(textMember);
+  readonly #draft: TextDraft;
+  /** The members that the draft had last, and the edits of `doc` that stand for them. */
+  #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
+
+  constructor(draft: TextDraft, { author, onVersion }: TextOptions) {
+    this.#draft = draft;
+    const signing = new Signing(this.doc, author);
+    let isEdited = false;
+    let isNewVersion = false;
+    this.shared.observe((_, transaction) => {
+      if (transaction.local && signing.edited(transaction, this.#stored.state) === 'begins')
+        isNewVersion = true;
+    });
+    this.doc.on('afterTransaction', ({ changed, local }) => {
+      isEdited ||= local && changed.size > 0;
+    });
+    this.doc.on('afterAllTransactions', () => {
+      if (!isEdited) return;
+      isEdited = false;
+      this.#store();
+      if (isNewVersion) onVersion?.();
+      isNewVersion = false;
+    });
+    this.doc.on(
+      'destroy',
+      draft.subscribe(() => this.#follow()),
+    );
+    this.#follow();
+  }
+
+  /**
+   * Whether the text was written without its edits, as PouchDB does it. A node may guess other edits than this device. So connect
+   * `doc` to live editing only when this is false and the draft has been sent.
+   */
+  get isGuessed(): boolean {
+    const { body } = this.#stored;
+    return sharedText(openState(body) ?? emptyText()) !== plainTextOf(body);
+  }
+
+  /** Notes of lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
+  get clashes(): ReadonlyMap<string, Clash> {
+    return clashesOf(this.doc);
+  }
+
+  /** Oldest first. Other methods count them from 1. */
+  versions(): readonly Version[] {
+    // The history does not count a document's own number as an author.
+    return versionsOf(copyOf(this.doc));
+  }
+
+  /** The text of a version, with the words that people added and removed since an earlier one. 0 is the empty text. */
+  changes({ since, version }: { readonly since: number; readonly version: number }): readonly Change[] {
+    const joined: Change[] = [];
+    for (const next of changesBetween(this.doc, since, version)) {
+      const last = joined.at(-1);
+      const continues = last !== undefined && last.change === next.change && last.by === next.by;
+      joined.push(continues ? { ...next, text: joined.pop()!.text + next.text } : next);
+    }
+    return joined;
+  }
+
+  /** Makes a new version with the text of an earlier one. */
+  restore(version: number): void {
+    const timeMs = this.versions()[version - 1]?.timeMs;
+    if (timeMs === undefined) return;
+    const text = textAt(this.doc, version);
+    this.doc.transact(() => this.replace(text), new Restoring(timeMs));
+  }
+
+  /** Changes only the words that differ, so the cursors and edits of others keep their places. */
+  replace(text: string): void {
+    const changes = aroundPictures(
+      this.shared,
+      differences(sharedText(this.doc), text.replace(/\r\n/g, '\n')),
+    );
+    this.doc.transact(() => {
+      for (const { index, insert, remove } of changes.toReversed()) {
+        this.shared.delete(index, remove.length);
+        this.shared.insert(index, insert);
+      }
+    });
+  }
+
+  /** Stops following the draft, which stays open. */
+  close(): void {
+    this.doc.destroy();
+  }
+
+  #store(): void {
+    const body = storedText(this.doc);
+    this.#stored = { body, state: snapshot(this.doc) };
+    this.#draft.change(body);
+  }
+
+  #follow(): void {
+    const body = this.#draft.value as JsonObject | undefined;
+    // The text of a deleted document stays on the screen, and the next edit brings the document back.
+    if (body === undefined || hasSameText(body, this.#stored.body)) return;
+    const former = copyOf(this.doc, this.#stored.state);
+    const text = openBody(body, digest128);
+    const states = () => [openState(body) ?? emptyText()];
+    const next = hasAllOf(text, former) ? text : followed(former, { text, states }, digest128);
+    shortenLineEnds(next);
+    this.#stored = { body, state: snapshot(next) };
+    applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
+  }
+}
+
+/** The text with the edits of all sides, for settling a conflict about other members. Undefined when a person has to decide. */
+export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers | undefined {
+  const bodies = sides.map(({ document }): JsonObject => ({ ...document }));
+  if (!bodies.every(hasTextOrNone)) return undefined;
+  const unknownAncestry = ancestor === undefined ? { bodies: [], isComplete: false } : undefined;
+  const merged = mergedText(bodies, { ...ancestor }, digest128, unknownAncestry);
+  return merged === 'conflict' ? undefined : merged;
+}
