@@ -7,6 +7,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const longest = [
   'test/end-to-end/dev.test.ts',
   'test/scenarios/simulation.test.ts',
+  'test/apps/',
   'test/end-to-end/',
   'test/package.test.ts',
   'test/scenarios/',

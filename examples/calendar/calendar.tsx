@@ -4,14 +4,13 @@ import '../shared/style.css';
 import './calendar.css';
 import { computed, signal } from '@preact/signals';
 import { CalendarDays, Plus } from 'lucide-preact';
-import { render } from 'preact';
 import { useRef } from 'preact/hooks';
-import { ConflictInbox, type Shown } from '../shared/conflict-inbox.tsx';
+import { openCollection, type Stored } from '../shared/collection.ts';
 import { Dialog } from '../shared/dialog.tsx';
-import { Frame, installApp } from '../shared/frame.tsx';
+import { Frame, startApp } from '../shared/frame.tsx';
 import { language } from '../shared/language.ts';
-import { openReplica, type Stored } from '../shared/replica.ts';
-import { SearchField } from '../shared/search-field.tsx';
+import { SearchField } from '../shared/search.tsx';
+import type { Shown } from '../shared/shown.ts';
 import { chooseCountry, countriesIn, country } from './countries.ts';
 import {
   type Colour,
@@ -29,7 +28,7 @@ import { words } from './words.ts';
 
 // The database has ten thousand holidays. This browser needs those of one country.
 const selector = { $or: [{ kind: 'event' }, { kind: 'holiday', country }] };
-const replica = openReplica<Entry>({ database: 'calendar', selector });
+const replica = openCollection<Entry>('calendar', { selector });
 const entries = computed(() =>
   [...replica.documents.value.values()].filter(
     (entry) => entry.kind === 'event' || entry.country === country,
@@ -45,14 +44,14 @@ function startEvent(when: string): void {
 }
 
 function open(id: string): void {
-  const entry = replica.documents.value.get(id);
+  const entry = replica.documents.value.find(({ _id }) => _id === id);
   if (entry === undefined) return;
   if (isEvent(entry)) openEvent.value = entry;
   else openHoliday.value = entry as Stored<Holiday>;
 }
 
 async function move(id: string, when: string): Promise<void> {
-  const entry = replica.documents.value.get(id);
+  const entry = replica.documents.value.find(({ _id }) => _id === id);
   if (entry !== undefined) await replica.save(entry, { when });
 }
 
@@ -83,8 +82,8 @@ function App() {
     <Frame
       title={words().app}
       icon={CalendarDays}
-      state={replica.state.value}
-      actions={<ConflictInbox replica={replica} shown={shown()} />}
+      collections={[replica]}
+      shown={shown()}
       settings={<CountryChoice />}
     >
       <div class="calendar">
@@ -174,5 +173,4 @@ function CountryChoice() {
   );
 }
 
-installApp(() => words().app);
-render(<App />, document.querySelector('#app')!);
+startApp(App, () => words().app);

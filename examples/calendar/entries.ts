@@ -1,7 +1,7 @@
 /** What the calendar's database holds: events that people write, and public holidays. */
 
+import type { Stored } from '../shared/collection.ts';
 import { language } from '../shared/language.ts';
-import type { Stored } from '../shared/replica.ts';
 
 export const colours = ['blue', 'green', 'orange', 'purple'] as const;
 export type Colour = (typeof colours)[number];

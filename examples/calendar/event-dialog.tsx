@@ -1,8 +1,8 @@
 /** Makes, changes and deletes one event. */
 
 import { useRef, useState } from 'preact/hooks';
+import type { Collection } from '../shared/collection.ts';
 import { Dialog } from '../shared/dialog.tsx';
-import type { Replica } from '../shared/replica.ts';
 import { type CalendarEvent, colours, type Entry, isAllDay, type StoredEvent } from './entries.ts';
 import { words } from './words.ts';
 
@@ -10,7 +10,7 @@ import { words } from './words.ts';
 export type OpenEvent = StoredEvent | CalendarEvent;
 
 interface EventDialogProps {
-  readonly replica: Replica<Entry>;
+  readonly replica: Collection<Entry>;
   readonly event: OpenEvent;
   readonly onClose: () => void;
 }
@@ -25,7 +25,7 @@ export function EventDialog({ replica, event, onClose }: EventDialogProps) {
     const [start = '', end = ''] = draft.when.split('/');
     if (end < start) return setWrongOrder(true);
     if ('_id' in event) await replica.save(event, changesOf(event, draft));
-    else await replica.create(draft);
+    else await replica.add(draft);
     dialog.current?.close();
   };
   return (
@@ -88,7 +88,7 @@ export function EventDialog({ replica, event, onClose }: EventDialogProps) {
             <button
               type="button"
               class="danger"
-              onClick={() => void replica.remove(event).then(() => dialog.current?.close())}
+              onClick={() => void replica.database.remove(event).then(() => dialog.current?.close())}
             >
               {words().remove}
             </button>

@@ -8,8 +8,8 @@ import listPlugin from '@fullcalendar/list';
 import timeGridPlugin from '@fullcalendar/timegrid';
 import { ChevronLeft, ChevronRight } from 'lucide-preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Stored } from '../shared/collection.ts';
 import { language } from '../shared/language.ts';
-import type { Stored } from '../shared/replica.ts';
 import { addDays, type Entry, endsOf, isAllDay, isEvent, localTime, titleOf } from './entries.ts';
 import { words } from './words.ts';
 

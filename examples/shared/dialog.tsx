@@ -2,7 +2,7 @@
 
 import { X } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import { dictionary } from './language.ts';
 
 const words = dictionary({ en: { close: 'Close' }, ko: { close: '닫기' } });
@@ -18,7 +18,13 @@ interface DialogProps {
 }
 
 export function Dialog({ title, reference, children, isWide, isOpen, onClose }: DialogProps) {
-  useEffect(() => {
+  // Without this the browser gives the focus to "Close", and the first words are typed into nothing.
+  useLayoutEffect(() => {
+    const dialog = reference.current;
+    if (dialog?.querySelector('[autofocus]') === null)
+      dialog.querySelector('form :is(input, textarea):enabled')?.setAttribute('autofocus', '');
+  });
+  useLayoutEffect(() => {
     if (isOpen) reference.current?.showModal();
   }, [isOpen, reference]);
   return (

@@ -1,14 +1,19 @@
-/** What all apps have around their content: the bar with the connection, and the settings. */
+/** What all apps have around their content: the bar with the connection, conflicts and settings. */
 
-import { effect, signal } from '@preact/signals';
+import { effect } from '@preact/signals';
 import { Cloud, CloudOff, type LucideIcon, RefreshCw, Settings } from 'lucide-preact';
-import type { ComponentChildren } from 'preact';
+import { type ComponentChildren, type ComponentType, render } from 'preact';
 import { useRef } from 'preact/hooks';
+import type { SyncState } from 'tercet/device';
+import { Account, SignInDialog } from './account.tsx';
+import type { Collection } from './collection.ts';
+import { ConflictInbox } from './conflict-inbox.tsx';
 import { Dialog } from './dialog.tsx';
+import { IconButton } from './icon-button.tsx';
 import { chooseLanguage, dictionary, type Language, language } from './language.ts';
-import { personName, rename } from './person.ts';
-import { SignIn } from './sign-in.tsx';
-import type { SyncState } from './syncing.ts';
+import { NewVersion, RefusedEdits, SyncNotice } from './notices.tsx';
+import type { Shown } from './shown.ts';
+import { Toast, toast } from './toast.tsx';
 
 const words = dictionary({
   en: {
@@ -16,12 +21,10 @@ const words = dictionary({
     offline: 'Offline',
     syncing: 'Syncing',
     synced: 'Synced',
-    offlineHint: 'Everything works. Changes wait here until a node answers.',
+    stopped: 'Not synced',
+    unsent: (count: number) => `${count} to send`,
     settings: 'Settings',
     failed: 'That did not work:',
-    understood: 'OK',
-    name: 'Your name',
-    nameHint: 'Others see it beside your edits.',
     language: 'Language',
   },
   ko: {
@@ -29,23 +32,21 @@ const words = dictionary({
     offline: '오프라인',
     syncing: '동기화 중',
     synced: '동기화됨',
-    offlineHint: '모두 그대로 쓸 수 있습니다. 변경 내용은 연결될 때까지 여기에 보관됩니다.',
+    stopped: '동기화 안 됨',
+    unsent: (count: number) => `${count}건 대기`,
     settings: '설정',
     failed: '문제가 생겼습니다:',
-    understood: '확인',
-    name: '이름',
-    nameHint: '다른 사람에게 편집한 사람으로 표시됩니다.',
     language: '언어',
   },
 });
 
-/** The error of the last action that failed, for example because the disk is full. */
-const failure = signal('');
+const worstFirst = ['full', 'signed-out', 'denied', 'offline', 'connecting', 'syncing'] as const;
 
-interface FrameProps {
+interface FrameProps<T extends object> {
   readonly title: string;
   readonly icon: LucideIcon;
-  readonly state: SyncState;
+  readonly collections: readonly Collection<T>[];
+  readonly shown: Shown<T>;
   /** Buttons of the app. */
   readonly actions?: ComponentChildren;
   /** Settings of the app. */
@@ -53,76 +54,45 @@ interface FrameProps {
   readonly children: ComponentChildren;
 }
 
-export function Frame({ title, icon: Icon, state, actions, settings, children }: FrameProps) {
+export function Frame<T extends object>(props: FrameProps<T>) {
+  const { title, icon: Icon, collections, shown, actions, settings, children } = props;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const syncs = collections.map(({ sync }) => sync.value);
+  const state = worstFirst.find((each) => syncs.some((sync) => sync.state === each)) ?? 'synced';
+  const unsent = syncs.reduce((sum, sync) => sum + sync.unsent, 0);
+  const clashes = collections.flatMap(({ conflicts }) => conflicts.value);
   return (
     <>
-      <header class="bar">
-        <h1>
-          <Icon aria-hidden="true" /> {title}
-        </h1>
-        {state.kind === 'refused' ? <SignIn url={state.url} /> : <SyncStatus state={state} />}
-        <span class="actions">
-          {actions}
-          <SettingsButton>{settings}</SettingsButton>
-        </span>
+      <header>
+        <div class="bar">
+          <h1>
+            <Icon aria-hidden="true" /> {title}
+          </h1>
+          <Status
+            state={syncs.some(({ refused }) => refused.length > 0) ? 'denied' : state}
+            unsent={unsent}
+          />
+          <div class="actions">
+            {actions}
+            {clashes.length > 0 && <ConflictInbox clashes={clashes} shown={shown} />}
+            <IconButton
+              icon={Settings}
+              label={words().settings}
+              onClick={() => dialog.current?.showModal()}
+            />
+          </div>
+        </div>
+        <div class="notices">
+          <NewVersion />
+          <SyncNotice state={state} />
+          {collections.map((each) => (
+            <RefusedEdits key={each} collection={each} shown={shown} />
+          ))}
+        </div>
       </header>
       <main>{children}</main>
-      {failure.value !== '' && (
-        <div class="toast" role="alert">
-          {words().failed} {failure.value}
-          <button
-            type="button"
-            onClick={() => {
-              failure.value = '';
-            }}
-          >
-            {words().understood}
-          </button>
-        </div>
-      )}
-    </>
-  );
-}
-
-const icons = { connecting: RefreshCw, offline: CloudOff, syncing: RefreshCw, synced: Cloud };
-
-interface SyncStatusProps {
-  readonly state: Exclude<SyncState, { readonly kind: 'refused' }>;
-}
-
-function SyncStatus({ state }: SyncStatusProps) {
-  const Icon = icons[state.kind];
-  const text = words()[state.kind];
-  const hint = 'node' in state ? `${text}: ${state.node}` : words().offlineHint;
-  return (
-    <span class={`status ${state.kind}`} role={state.kind === 'offline' ? 'status' : undefined} title={hint}>
-      <Icon aria-hidden="true" /> <span>{text}</span>
-    </span>
-  );
-}
-
-function SettingsButton({ children }: { readonly children: ComponentChildren }) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  return (
-    <>
-      <button
-        type="button"
-        class="icon"
-        aria-label={words().settings}
-        onClick={() => dialog.current?.showModal()}
-      >
-        <Settings aria-hidden="true" />
-      </button>
       <Dialog title={words().settings} reference={dialog}>
-        <label>
-          {words().name}
-          <input
-            value={personName.value}
-            maxLength={40}
-            onInput={(event) => rename(event.currentTarget.value)}
-          />
-          <small>{words().nameHint}</small>
-        </label>
+        <Account hasUnsent={unsent > 0} />
         <label>
           {words().language}
           <select
@@ -133,19 +103,38 @@ function SettingsButton({ children }: { readonly children: ComponentChildren }) 
             <option value="ko">한국어</option>
           </select>
         </label>
-        {children}
+        {settings}
       </Dialog>
+      <SignInDialog />
+      <Toast />
     </>
   );
 }
 
-/** Names the browser's tab, and lets the app start without a network from the next visit on. */
-export function installApp(title: () => string): void {
+function Status({ state, unsent }: { state: SyncState; unsent: number }) {
+  if (state === 'connecting' || state === 'syncing' || state === 'synced') {
+    const Icon = state === 'synced' ? Cloud : RefreshCw;
+    return (
+      <span class={`status ${state}`}>
+        <Icon aria-hidden="true" /> <span>{words()[state]}</span>
+      </span>
+    );
+  }
+  return (
+    <span class="status offline" role="status">
+      <CloudOff aria-hidden="true" /> {state === 'offline' ? words().offline : words().stopped}
+      {unsent > 0 && ` · ${words().unsent(unsent)}`}
+    </span>
+  );
+}
+
+/** Draws the app, names the browser's tab, and shows the errors of actions that fail. */
+export function startApp(App: ComponentType, title: () => string): void {
   effect(() => {
     document.title = title();
   });
-  addEventListener('unhandledrejection', ({ reason }) => {
-    failure.value = reason instanceof Error ? reason.message : String(reason);
-  });
-  if (import.meta.env.PROD) void navigator.serviceWorker?.register('service-worker.js');
+  addEventListener('unhandledrejection', ({ reason }) =>
+    toast(`${words().failed} ${reason?.message ?? reason}`),
+  );
+  render(<App />, document.querySelector('#app')!);
 }

@@ -27,8 +27,9 @@ const dayMs = 86_400_000;
 export function shortTime(at: string): string {
   const time = new Date(at);
   const isToday = Date.now() - time.getTime() < dayMs && time.getDate() === new Date().getDate();
+  const year = time.getFullYear() === new Date().getFullYear() ? undefined : 'numeric';
   const options = isToday
     ? ({ hour: 'numeric', minute: '2-digit' } as const)
-    : ({ month: 'short', day: 'numeric' } as const);
-  return new Intl.DateTimeFormat(language.value, options).format(time);
+    : ({ year, month: 'short', day: 'numeric' } as const);
+  return time.toLocaleString(language.value, options);
 }

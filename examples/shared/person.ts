@@ -1,6 +1,7 @@
 /** Who uses this browser. Others see the name beside an edit, so that they know whose version they read. */
 
 import { signal } from '@preact/signals';
+import { user } from './device.ts';
 
 /** The latest edit of each device: device → who and when. Devices change different members, so these merge by themselves. */
 export type Edits = Readonly<Record<string, { readonly by: string; readonly at: string }>>;
@@ -12,8 +13,8 @@ const idBytes = 10;
 export const device = localStorage.getItem(deviceKey) ?? newId();
 localStorage.setItem(deviceKey, device);
 
-/** Empty until the person has said it. */
-export const personName = signal(localStorage.getItem(nameKey) ?? '');
+/** Empty until the person has signed in, or has said it. */
+export const personName = signal(user ?? localStorage.getItem(nameKey) ?? '');
 
 export function rename(name: string): void {
   personName.value = name;

@@ -2,20 +2,38 @@
 
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, type BrowserContext, chromium } from 'playwright-core';
+
+const args = [
+  '--disable-quic',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  // A page of this host is no secure context, like one that a phone gets from the local network.
+  '--host-resolver-rules=MAP phone.test 127.0.0.1',
+];
 
 export function launchChromium(): Promise<Browser> {
-  return chromium.launch({
+  return chromium.launch({ executablePath: browserPath(), args });
+}
+
+/** A browser that keeps its data in this directory, so that the next one finds it. */
+export function launchProfile(directory: string): Promise<BrowserContext> {
+  return chromium.launchPersistentContext(directory, {
     executablePath: browserPath(),
-    args: [
-      '--disable-quic',
-      '--disable-background-networking',
-      '--disable-component-update',
-      '--disable-sync',
-      // A page of this host is no secure context, like one that a phone gets from the local network.
-      '--host-resolver-rules=MAP phone.test 127.0.0.1',
-    ],
+    args,
+    locale: 'en-US',
   });
+}
+
+/** Ends all processes of this browser at once. No page hears of it. */
+export async function killChromium(context: BrowserContext): Promise<void> {
+  const session = await context.browser()!.newBrowserCDPSession();
+  const { processInfo } = await session.send('SystemInfo.getProcessInfo');
+  const closed = context.waitForEvent('close');
+  // Playwright starts a browser as the leader of a group of processes.
+  process.kill(-processInfo.find(({ type }) => type === 'browser')!.id, 'SIGKILL');
+  await closed;
 }
 
 function browserPath(): string {

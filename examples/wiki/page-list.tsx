@@ -1,0 +1,71 @@
+import { signal } from '@preact/signals';
+import { Plus } from 'lucide-preact';
+import { useState } from 'preact/hooks';
+import { go, linkTo } from '../shared/address.ts';
+import { type Stored, usePermission } from '../shared/collection.ts';
+import { shortTime } from '../shared/language.ts';
+import { LongList } from '../shared/long-list.tsx';
+import { latestEdit, withEdit } from '../shared/person.ts';
+import { matcher, SearchField } from '../shared/search.tsx';
+import { trashNote } from '../shared/text/trash.ts';
+import { NameDialog } from './name-dialog.tsx';
+import { addressOf, freeId, nameOf, type Page, pages, wiki } from './pages.ts';
+import { words } from './words.ts';
+
+const lists = ['all', 'recent', 'trash'] as const;
+const search = signal('');
+
+async function addPage(name: string): Promise<void> {
+  const { id } = await wiki.database.put({ _id: freeId(name), text: '', edited: withEdit(undefined) });
+  go(id);
+}
+
+export function PageList({ openId }: { openId: string | undefined }) {
+  const [list, setList] = useState<(typeof lists)[number]>('all');
+  const [isAdding, setAdding] = useState(false);
+  const mayAdd = usePermission(wiki, { _id: freeId(words().add), text: '' }) === undefined;
+  const matches = matcher(search.value);
+  const rankOf = (page: Stored<Page>) =>
+    list === 'all'
+      ? Number(nameOf(page) === words().home)
+      : Date.parse(latestEdit(page.edited)?.at ?? '') || 0;
+  const found = pages.value
+    .filter(
+      (page) =>
+        Boolean(page.trashed) === (list === 'trash') && matches(`${nameOf(page)}\n${page.text ?? ''}`),
+    )
+    .sort((one, other) => rankOf(other) - rankOf(one));
+  const noteOf = ({ text, edited, trashed }: Stored<Page>) => {
+    if (search.value !== '') return text?.split('\n').find(matches);
+    const edit = list === 'recent' && latestEdit(edited);
+    return edit ? `${shortTime(edit.at)} ${edit.by}` : trashNote(trashed);
+  };
+  return (
+    <nav aria-label={words().back}>
+      <div class="find">
+        <SearchField label={words().search} text={search} />
+        <button type="button" class="main" disabled={!mayAdd} onClick={() => setAdding(true)}>
+          <Plus aria-hidden="true" /> {words().add}
+        </button>
+      </div>
+      <div class="chips">
+        {lists.map((each) => (
+          <button key={each} type="button" aria-pressed={each === list} onClick={() => setList(each)}>
+            {words().lists[each]}
+          </button>
+        ))}
+      </div>
+      {found.length === 0 && wiki.isLoaded.value && <p class="nothing">{words().notFound}</p>}
+      <LongList key={list + search.value} items={found}>
+        {(page) => (
+          <li key={page._id}>
+            <a href={linkTo(addressOf(page))} aria-current={page._id === openId ? 'page' : undefined}>
+              {nameOf(page)} <small>{noteOf(page)}</small>
+            </a>
+          </li>
+        )}
+      </LongList>
+      {isAdding && <NameDialog title={words().add} onChosen={addPage} onClose={() => setAdding(false)} />}
+    </nav>
+  );
+}

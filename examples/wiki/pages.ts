@@ -1,0 +1,89 @@
+/**
+ * The pages of the wiki, by their names. A page keeps its id `page~FIRST NAME` when it is renamed. So its history stays, and
+ * the words of somebody who writes offline at that moment still reach it.
+ */
+
+import { computed } from '@preact/signals';
+import { openCollection, type Stored } from '../shared/collection.ts';
+import { type OpenText, openText } from '../shared/text/open-text.ts';
+import type { Trashable } from '../shared/text/trash.ts';
+import { linksIn, withLinksRenamed } from './markdown.ts';
+
+export interface Page extends Trashable {
+  /** Absent while the id has the name. */
+  readonly name?: string;
+  /** Bookmarks, and links that were written offline, may still use these. */
+  readonly formerNames?: Readonly<Record<string, true>>;
+}
+
+const prefix = 'page~';
+/** The address of the list on a phone. No page has this name, because a link cannot contain it. */
+export const listAddress = '[]';
+
+export const wiki = openCollection<Page>('wiki', { resolver: 'text', attachments: 'all' });
+
+export const pages = computed(() =>
+  wiki.documents.value
+    .filter(({ _id }) => _id.startsWith(prefix))
+    .sort((one, other) => nameOf(one).localeCompare(nameOf(other))),
+);
+
+/** A later entry takes the place of an earlier one, so a present name counts before a former one, and the trash counts last. */
+const byAddress = computed(() => {
+  const all = pages.value;
+  return new Map([
+    ...all.flatMap((page) => Object.keys(page.formerNames ?? {}).map((name) => [name, page] as const)),
+    ...[...all, ...all.filter(({ trashed }) => !trashed)].map((page) => [nameOf(page), page] as const),
+    ...all.map((page) => [page._id, page] as const),
+  ]);
+});
+
+export function nameOf({ _id, name }: Page & { readonly _id: string }): string {
+  return (name ?? _id.slice(prefix.length).replace(/~+$/, '')).normalize();
+}
+
+/** @param address a name, a former name or an id */
+export function findPage(address: string): Stored<Page> | undefined {
+  return byAddress.value.get(address.normalize());
+}
+
+/** The name, unless it leads to another page: two people may have chosen it while they were offline. */
+export function addressOf(page: Stored<Page>): string {
+  return findPage(nameOf(page)) === page ? nameOf(page) : page._id;
+}
+
+export function isTaken(name: string): boolean {
+  return pages.value.some((page) => !page.trashed && nameOf(page) === name);
+}
+
+/** Two people who begin the same page get the same id, and their texts merge. */
+export function freeId(name: string): string {
+  let id = prefix + name.normalize();
+  while (byAddress.value.has(id)) id += '~';
+  return id;
+}
+
+export function pagesLinkingTo(id: string): readonly Stored<Page>[] {
+  return pages.value.filter(
+    ({ text = '', trashed }) => !trashed && linksIn(text).some((name) => findPage(name)?._id === id),
+  );
+}
+
+export async function renamePage(open: OpenText<Page>, name: string): Promise<void> {
+  const page = open.state.value.document!;
+  const linking = pagesLinkingTo(page._id);
+  open.change({ name, formerNames: { ...page.formerNames, [nameOf(page)]: true } });
+  await open.flush();
+  for (const other of linking) {
+    // A link that the person may not change still leads here by the former name.
+    if (!(await wiki.database.mayWrite(other)).allowed) continue;
+    const { text, state, close } = await openText(wiki, other._id);
+    text.replace(withLinksRenamed(state.value.content, nameOf(page), name));
+    await close();
+  }
+}
+
+/** The id of the page at this address, which need not exist yet. */
+export function idAt(address: string): string {
+  return findPage(address)?._id ?? (address.startsWith(prefix) ? address : freeId(address));
+}

@@ -1,0 +1,137 @@
+/** The example apps in a real browser. A file of tests has one cluster, and each person has a browser profile of their own. */
+
+import { join } from 'node:path';
+import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect } from 'vitest';
+import { serveApps } from '../../src/cli/dev-apps.ts';
+import { connect } from '../../src/client/client.ts';
+import { openTestCluster, type TestCluster } from '../../src/testing.ts';
+import { root } from '../end-to-end/build.ts';
+import { launchChromium } from '../end-to-end/chromium.ts';
+import { makeExamples } from '../end-to-end/sample.ts';
+import { freePorts } from '../ports.ts';
+
+export const phone = { width: 390, height: 780 };
+export const desktop = { width: 1200, height: 760 };
+
+const password = 'secret';
+const patienceMs = Number(process.env.APPS_PATIENCE_MS ?? 20_000);
+
+interface StageOptions {
+  readonly nodes?: number;
+  /** These people have an account with a database of their own, and may use the apps. Without them everybody is an admin. */
+  readonly users?: readonly string[];
+}
+
+interface Visit extends BrowserContextOptions {
+  /** The name of a person who does not sign in. */
+  readonly name?: string;
+  /** Signs in as this user. */
+  readonly user?: string;
+  readonly node?: string;
+  /** The part of the address behind `#`. */
+  readonly at?: string;
+  /** A profile that exists already. */
+  readonly context?: BrowserContext;
+}
+
+/** Call it at the top of a file. An error that a page does not catch fails the test. */
+export function openStage({ nodes = 1, users }: StageOptions = {}) {
+  let cluster: TestCluster;
+  let browser: Browser;
+  let url: string;
+  const errors: string[] = [];
+  const admin = () => connect(cluster.urls, users && { credentials: { name: 'admin', password } });
+
+  /** Sends a request as the admin. */
+  async function request(method: string, path: string, body?: unknown): Promise<unknown> {
+    const authorization = `Basic ${btoa(`admin:${password}`)}`;
+    const headers = { 'content-type': 'application/json', ...(users && { authorization }) };
+    const answer = await cluster.nodes.at(-1)!.fetch(path, { method, headers, body: JSON.stringify(body) });
+    if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
+    return answer.json();
+  }
+
+  async function addUsers(names: readonly string[]): Promise<void> {
+    await request('PUT', '/_node/_local/_config/couch_peruser/enable', 'true');
+    for (const name of names)
+      await request('PUT', `/_users/org.couchdb.user:${name}`, { name, password, roles: [], type: 'user' });
+    for (const [database, resolver] of Object.entries({ calendar: 'merge', notes: 'text', wiki: 'text' })) {
+      await request('PUT', `/${database}?strategy=multi-leader&resolver=${resolver}`);
+      await request('PUT', `/${database}/_security`, { members: { names } });
+    }
+  }
+
+  async function visit(
+    app: string,
+    { name, user, node = 'n1', at = '', context, ...options }: Visit = {},
+  ): Promise<Page> {
+    const profile = context ?? (await browser.newContext({ locale: 'en-US', viewport: desktop, ...options }));
+    profile.setDefaultTimeout(patienceMs);
+    if (name !== undefined)
+      await profile.addInitScript(
+        `globalThis.origin !== 'null' && localStorage.setItem('name', ${JSON.stringify(name)})`,
+      );
+    const page = await profile.newPage();
+    page.on('pageerror', (error) => errors.push(error.stack ?? error.message));
+    await page.goto(`${url}/${app}/?node=${node}#${at}`);
+    // Now the browser has all files of the app.
+    await page.evaluate('navigator.serviceWorker.ready.then(() => true)');
+    if (user !== undefined) await Promise.all([page.waitForEvent('load'), signIn(page, user)]);
+    return page;
+  }
+
+  beforeAll(async () => {
+    const options = { nodes, corsOrigins: ['loopback'], ...(users && { admins: { admin: password } }) };
+    await makeExamples();
+    [cluster, browser] = await Promise.all([openTestCluster(options), launchChromium()]);
+    if (users !== undefined) await addUsers(users);
+    const [port] = (await freePorts(1)) as [number];
+    const named = cluster.nodes.map(({ name }, at) => ({ name, url: cluster.urls[at]! }));
+    await serveApps({ directory: join(root, 'dist', 'examples'), port, nodes: named });
+    url = `http://127.0.0.1:${port}`;
+  }, 120_000);
+
+  afterEach(async ({ task }) => {
+    const pages = task.result?.state === 'fail' ? browser.contexts().flatMap((each) => each.pages()) : [];
+    for (const page of pages) console.error(page.url(), await page.locator('body').ariaSnapshot());
+    await Promise.all(browser.contexts().map((context) => context.close()));
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  afterAll(async () => {
+    await browser?.close();
+    await cluster?.close();
+  });
+
+  return {
+    visit,
+    request,
+    get admin() {
+      return admin();
+    },
+    get nodes() {
+      return cluster.nodes;
+    },
+    /** Each app has a folder under this address. */
+    get url() {
+      return url;
+    },
+  };
+}
+
+export async function signIn(page: Page, name: string, typed = password): Promise<void> {
+  const dialog = page.getByRole('dialog', { name: /Sign in|로그인/ });
+  if (!(await dialog.isVisible())) await page.getByRole('button', { name: /Sign in|로그인/ }).click();
+  await dialog.locator('[name=name]').fill(name);
+  await dialog.locator('[name=password]').fill(typed);
+  await page.keyboard.press('Enter');
+}
+
+/** Waits until the app has noticed it. */
+export async function setOffline(page: Page, isOffline: boolean): Promise<void> {
+  await page.context().setOffline(isOffline);
+  await page
+    .locator('.status', { hasText: /Offline|오프라인/ })
+    .waitFor({ state: isOffline ? 'visible' : 'hidden' });
+}

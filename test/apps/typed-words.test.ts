@@ -1,0 +1,109 @@
+/** No typed word is lost. Anna types without a pause while something goes wrong, and Ben must get her words on his device. */
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { BrowserContext, Page } from 'playwright-core';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { killChromium, launchProfile } from '../end-to-end/chromium.ts';
+import { openStage, setOffline, signIn } from './stage.ts';
+import { editorOf, onScreen, press, typeAt } from './typing.ts';
+
+const stage = openStage({ users: ['anna', 'ben'] });
+const keyMs = 15;
+const quotaSize = 4_000_000;
+
+/** Stores ever smaller pieces beside the app's data, until the browser takes no more. */
+const fillQuota = `(async () => {
+  const opening = indexedDB.open('ballast');
+  opening.onupgradeneeded = () => opening.result.createObjectStore('pieces', { autoIncrement: true });
+  await new Promise((resolve) => (opening.onsuccess = resolve));
+  for (let bytes = 65_536; bytes >= 16; ) {
+    const transaction = opening.result.transaction('pieces', 'readwrite');
+    transaction.objectStore('pieces').add(crypto.getRandomValues(new Uint8Array(bytes)));
+    await new Promise((resolve) => (transaction.oncomplete = transaction.onabort = resolve));
+    if (transaction.error) bytes /= 4;
+  }
+})()`;
+
+describe.each([
+  { app: 'memo', database: 'notes' },
+  { app: 'wiki', database: 'wiki' },
+])('$app', ({ app, database }) => {
+  const at = 'page~Plan';
+
+  async function edit(options: { user?: string; context?: BrowserContext }): Promise<Page> {
+    const page = await stage.visit(app, { at, ...options });
+    if (app === 'wiki') await press(page, 'Edit');
+    await editorOf(page).getByText('Plan:').waitFor();
+    return page;
+  }
+
+  test('keeps the words through six faults, one after the other', async () => {
+    await stage.admin.database(database).put({ _id: at, text: 'Plan:' });
+    const directory = await mkdtemp(join(tmpdir(), 'tercet-profile-'));
+    let context = await launchProfile(directory);
+    onTestFinished(async () => {
+      await context.close();
+      await rm(directory, { recursive: true, maxRetries: 5 });
+    });
+    const limits = await context.newCDPSession(context.pages()[0]!);
+    const setQuota = (bytes: number) =>
+      limits.send('Storage.overrideQuotaForOrigin', { origin: stage.url, quotaSize: bytes });
+    await setQuota(quotaSize);
+    let [anna, ben] = await Promise.all([edit({ user: 'anna', context }), edit({ user: 'ben' })]);
+    let wanted = 'Plan:';
+    const type = (words: string) => {
+      wanted += words;
+      return typeAt(anna, 'End', words, keyMs);
+    };
+    const bothSeeAll = async (message: string) => {
+      for (const page of [anna, ben]) await expect.poll(() => onScreen(page), { message }).toBe(wanted);
+    };
+
+    await Promise.all([
+      type(' Anna writes at the end of the line.'),
+      typeAt(ben, 'Home', 'Ben writes at the start of it. ', keyMs),
+    ]);
+    wanted = `Ben writes at the start of it. ${wanted}`;
+    await bothSeeAll('another device edits the text');
+
+    await type(' The network');
+    await Promise.all([type(' goes away.'), setOffline(anna, true)]);
+    await type(' The tab is clos');
+    await anna.close();
+    anna = await edit({ context });
+    await expect.poll(() => onScreen(anna), { message: 'the tab is closed' }).toBe(wanted);
+    await Promise.all([type('ed.'), setOffline(anna, false)]);
+    await bothSeeAll('the network comes back');
+
+    await setOffline(anna, true);
+    await Promise.all([type(' The session'), context.clearCookies()]);
+    await Promise.all([type(' has expired.'), setOffline(anna, false)]);
+    await signIn(anna, 'anna');
+    await bothSeeAll('the session expires');
+
+    await setOffline(anna, true);
+    await anna.evaluate(fillQuota);
+    await type(' The disk is');
+    await anna.getByText('This device is full').waitFor();
+    await type(' full.');
+    await anna.close();
+    await setQuota(100 * quotaSize);
+    await context.setOffline(false);
+    anna = await edit({ context });
+    await bothSeeAll('the quota is full, and the tab is closed');
+
+    await setOffline(anna, true);
+    await type(' The browser is killed');
+    for (const end = Date.now() + 1_000; Date.now() < end; ) await anna.keyboard.type('!', { delay: keyMs });
+    await killChromium(context);
+    context = await launchProfile(directory);
+    // The browser writes cookies to the disk only now and then. This makes the next step certain.
+    await context.clearCookies();
+    anna = await edit({ context });
+    await signIn(anna, 'anna');
+    for (const page of [anna, ben])
+      await expect.poll(async () => (await onScreen(page)).replace(/!+$/, '')).toBe(wanted);
+  }, 120_000);
+});
