@@ -163,6 +163,15 @@ export function receivePreVoteRequest(raft: Raft, from: NodeId, request: PreVote
   const mayVote = !isDeafTo(raft, request) && hasVoice(raft) && !isDiskSilent(raft);
   const granted = mayVote && isUpToDate(request.last, lastPosition(raft.log));
   send(raft, from, { kind: 'pre_vote_response', standingFor: asTerm(request.term + 1), granted });
+  if (granted && raft.goneLeader !== undefined && from < raft.self) giveWay(raft);
+}
+
+/** Leaves the election to a replica whose turn came first. On a slow line the turns overlap, and two would split the votes. */
+function giveWay(raft: Raft): void {
+  if ('promotion' in raft.role && raft.role.promotion !== undefined) return;
+  raft.goneLeader = undefined;
+  becomeFollower(raft, raft.term, undefined);
+  resetElectionTimer(raft);
 }
 
 /** Whether a leader was heard lately, and the candidate has no permission to stand against it. */

@@ -38,6 +38,15 @@ it('one that hears of it before the others asks again until they have heard, and
   expect([leaderOf(group)?.id, leaderOf(group)?.raft.term]).toEqual(['n2', 2]);
 });
 
+it('two that ask at the same time, as on a slow line, do not split the votes', () => {
+  const group = groupLedBy(['n1', 'n2', 'n3']);
+  crash(replicaOf(group, 'n1'));
+  tell(group, 'n2', 'n3');
+  give(group, replicaOf(group, 'n3'), { kind: 'tick', now: group.now + 3, random: 0 });
+  settle(group);
+  expect([leaderOf(group)?.id, leaderOf(group)?.raft.term]).toEqual(['n2', 2]);
+});
+
 it('a leader that lives keeps its office, whatever a few of the others were told', () => {
   const group = groupLedBy(five);
   tell(group, 'n2', 'n3');
