@@ -10,12 +10,11 @@
  * a request makes other revisions, and is checked like any write.
  */
 
-import { createHash } from 'node:crypto';
 import { failure } from '../../errors.ts';
+import { digest128 } from '../../runtime/digest.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 
 const keyLengthMax = 255;
-const digestCharacters = 32;
 
 /**
  * The key of an edit of this request. Undefined: the client sent none.
@@ -30,6 +29,5 @@ export function idempotencyKeyOf(exchange: Exchange, place = 0): string | undefi
   if (key === '' || key.length > keyLengthMax || !/^[\x20-\x7e]+$/.test(key))
     throw failure('bad_request', `Idempotency-Key must be 1 to ${keyLengthMax} printable ASCII characters.`);
   const parts = JSON.stringify([exchange.principal.name ?? null, key, place]);
-  const digest = createHash('sha256').update(parts).digest('hex');
-  return digest.slice(0, digestCharacters);
+  return digest128(Buffer.from(parts));
 }

@@ -70,8 +70,8 @@ export function decodeLetter(
   const kind = pick(kinds, reader.u8());
   const from = idOf(fromName, reader.text(diskDigits));
   const to = idOf(toName, reader.text(diskDigits));
-  const stamp = { term: asTerm(reader.u48()), lineage: asTerm(reader.u48()) };
-  const message = { kind, ...stamp, ...readFields(reader, kind, stamp.term) } as RaftMessage;
+  const head = { kind, term: asTerm(reader.u48()), lineage: asTerm(reader.u48()) };
+  const message = Object.assign(head, readFields(reader, kind, head.term)) as RaftMessage;
   reader.end();
   return { from, to, message };
 }
