@@ -98,16 +98,23 @@ export class FailureDetector {
 
   /** How surprising the silence of a peer is; 0 for one that is not watched. */
   phi(peer: string, nowMs: number): number {
+    const exponent = this.#exponent(peer, nowMs);
+    // log10(1 + e^x); for large x the 1 does not show, and e^x would overflow.
+    return exponent > 30 ? exponent / Math.LN10 : Math.log1p(Math.exp(exponent)) / Math.LN10;
+  }
+
+  #exponent(peer: string, nowMs: number): number {
     const history = this.#peers.get(peer);
-    if (history === undefined) return 0;
+    if (history === undefined) return Number.NEGATIVE_INFINITY;
     const { intervals, heardAt } = history;
     const mean = average(intervals);
     const spread = Math.max(deviation(intervals, mean), mean * deviationOfMeanMin);
-    return phiOf(nowMs - heardAt, mean, spread);
+    return exponentOf(nowMs - heardAt, mean, spread);
   }
 
   verdict(peer: string, nowMs: number): PeerVerdict {
-    if (this.phi(peer, nowMs) >= this.#options.phiMax) return 'suspected';
+    // Engines may round logarithms differently, so the verdict uses none. At phi 8 that moves the limit by less than 1e-8.
+    if (this.#exponent(peer, nowMs) >= this.#options.phiMax * Math.LN10) return 'suspected';
     const { slowFactor, slowMsMin } = this.#options;
     const own = this.latencyMs(peer);
     const usual = quantile([...this.#peers.keys()].map((name) => this.latencyMs(name)).sort(ascending), 0.5);
@@ -150,12 +157,10 @@ export class FailureDetector {
   }
 }
 
-/** -log10 of the normal distribution's upper tail, by the logistic approximation of Bowling et al. (2009). */
-function phiOf(silence: number, mean: number, spread: number): number {
+/** The normal distribution's upper tail is 1 / (1 + e^exponent), by the logistic approximation of Bowling et al. (2009). */
+function exponentOf(silence: number, mean: number, spread: number): number {
   const y = (silence - mean) / spread;
-  const exponent = y * (1.5976 + 0.070566 * y * y);
-  // log10(1 + e^x); for large x the 1 does not show, and e^x would overflow.
-  return exponent > 30 ? exponent / Math.LN10 : Math.log1p(Math.exp(exponent)) / Math.LN10;
+  return y * (1.5976 + 0.070566 * y * y);
 }
 
 function average(samples: readonly number[]): number {
@@ -163,7 +168,7 @@ function average(samples: readonly number[]): number {
 }
 
 function deviation(samples: readonly number[], mean: number): number {
-  const squares = samples.reduce((sum, sample) => sum + (sample - mean) ** 2, 0);
+  const squares = samples.reduce((sum, sample) => sum + (sample - mean) * (sample - mean), 0);
   return Math.sqrt(squares / (samples.length - 1));
 }
 
