@@ -21,6 +21,7 @@ const words = new Map<string, Text>([
   ['friday', { en: 'Friday', ko: '금요일' }],
   ['sunday', { en: 'Sunday', ko: '일요일' }],
   ['Seoul', { en: 'Seoul', ko: '서울' }],
+  ['Gangneung', { en: 'Gangneung', ko: '강릉' }],
   ['Busan', { en: 'Busan', ko: '부산' }],
   ['Jeju', { en: 'Jeju', ko: '제주' }],
   ['Dentist', { en: 'Dentist', ko: '치과' }],

@@ -86,6 +86,12 @@ export class Director {
     yield () => among.every((name) => this.values(name, document).includes(value));
   }
 
+  hasPersonDone(kind: Action['kind']): boolean {
+    return this.#laboratory.history.events.some(
+      (one) => one.kind === 'acted' && one.by === 'person' && one.action.kind === kind,
+    );
+  }
+
   state(name: string): NodeState {
     return this.#laboratory.history.present.nodes[name]!;
   }

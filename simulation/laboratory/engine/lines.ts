@@ -11,6 +11,8 @@ import type { Asked, Reply } from './stage.ts';
 /** One way, in milliseconds. Near lines are slower than real ones, so that a message can be seen beside an election. */
 const delays = { client: [4, 5], near: [10, 14], far: [85, 95] } as const;
 
+export const clientRoundTripMs = delays.client[0] + delays.client[1];
+
 export class Lines {
   readonly #setup: Setup;
   readonly #recorder: Recorder;

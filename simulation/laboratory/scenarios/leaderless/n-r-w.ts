@@ -63,7 +63,7 @@ function* script(run: Director): Waiting {
     question,
   );
   yield* run.rest();
-  run.act({ kind: 'quorum', n: 5, r: 4, w: 2 });
+  if (!run.hasPersonDone('quorum')) run.act({ kind: 'quorum', n: 5, r: 4, w: 2 });
   yield* run.read('jiyeong', 'n5');
   run.chapter({
     en: [

@@ -58,6 +58,7 @@ function* script(run: Director): Waiting {
   yield* run.rest();
   run.act({ kind: 'restart', node: 'n1' });
   yield* run.spread('Milk');
+  yield () => run.state('n2').kept.length === 0;
   run.chapter({
     en: [
       'Delivered',

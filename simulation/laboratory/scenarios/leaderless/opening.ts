@@ -24,7 +24,7 @@ export function* stored(run: Director, value: string): Waiting<number> {
   run.chapter({
     en: [
       'Nobody leads',
-      `Minsu writes “${word.en}”. The node that he happens to ask coordinates the write: it goes to all three replicas (N = 3), and counts as saved when two have it (W = 2).`,
+      `Minsu writes “${word.en}”. The node that he happens to ask is his coordinator: it writes to all three replicas (N = 3), and says “saved” when two have the value (W = 2).`,
     ],
     ko: [
       '리더가 없습니다',

@@ -80,6 +80,7 @@ function* withAntiEntropy(run: Director): Waiting {
     ofAntiEntropy,
   );
   yield* run.spread('v7');
+  yield* run.rest(200);
   run.chapter({
     en: [
       'Repaired without a reader',

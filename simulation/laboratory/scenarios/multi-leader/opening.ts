@@ -2,6 +2,7 @@
 
 import type { Director, Script, Waiting } from '../../engine/director.ts';
 import { storyOf } from '../../engine/play.ts';
+import type { ShownDocument } from '../../happening.ts';
 import type { Story } from '../../run.ts';
 import type { Setup } from '../../setup.ts';
 import { MultiLeaderStage } from '../../stages/multi-leader/stage.ts';
@@ -26,10 +27,9 @@ export function* shared(run: Director, value: string): Waiting {
   yield* run.rest(400);
 }
 
-/** Waits until each node has a revision with two parents. */
+/** Waits until each node has a merge and both of its parents, which may arrive later. */
 export function* merged(run: Director): Waiting {
-  yield () =>
-    run.nodes.every((name) =>
-      run.state(name).documents.some(({ graph }) => graph?.some(({ parents }) => parents.length > 1)),
-    );
+  const hasMerge = ({ graph = [] }: ShownDocument) =>
+    graph.some(({ parents }) => graph.filter(({ revision }) => parents.includes(revision)).length > 1);
+  yield () => run.nodes.every((name) => run.state(name).documents.some(hasMerge));
 }

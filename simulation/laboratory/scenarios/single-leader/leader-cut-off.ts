@@ -76,6 +76,7 @@ function* script(run: Director): Waiting {
     ],
   });
   yield () => run.nodes.every((name) => run.state(name).documents[0]?.branches?.includes('Busan'));
+  yield () => run.state(old).kept.length === 0;
   run.chapter({
     en: [
       '“Busan” comes back as a branch',

@@ -50,11 +50,11 @@ export function* firstWrite(run: Director, leader: string): Waiting {
   run.chapter({
     en: [
       'A write spreads through the leader',
-      `${leader} leads, and its time in office is epoch ${epoch}. Minsu is planning a trip and writes “Seoul”. The leader adds that to its log and sends it to both followers.`,
+      `${leader} leads, and its time in office is epoch ${epoch}. Minsu is planning a trip and writes “Seoul”. The leader adds that to its log and sends it to both followers. Once a majority has the entry on disk, it is committed: every later leader will have it.`,
     ],
     ko: [
       '쓰기는 리더를 거쳐 퍼집니다',
-      `${leader} 노드가 리더이고, 이번 임기는 에포크 ${epoch}입니다. 여행을 준비하는 민수가 ‘서울’이라고 씁니다. 리더는 이를 로그에 적고 두 팔로워에게 보냅니다.`,
+      `${leader} 노드가 리더이고, 이번 임기는 에포크 ${epoch}입니다. 여행을 준비하는 민수가 ‘서울’이라고 씁니다. 리더는 이를 로그에 적고 두 팔로워에게 보냅니다. 과반수가 디스크에 기록한 항목은 커밋되어, 리더가 바뀌어도 사라지지 않습니다.`,
     ],
   });
   yield* run.write('minsu', leader, 'Seoul');

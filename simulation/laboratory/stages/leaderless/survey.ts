@@ -3,6 +3,7 @@
 import { longTails, readAfterWrite } from '../../../leaderless/stale-reads.ts';
 import { SeededRandom } from '../../../random.ts';
 import { checkQuorum } from '../../engine/check-choices.ts';
+import { clientRoundTripMs } from '../../engine/lines.ts';
 import type { Survey } from '../../run.ts';
 import type { Quorum, Setup } from '../../setup.ts';
 
@@ -16,8 +17,8 @@ export function* surveyOf(setup: Setup, quorum: Quorum, seed: number): Iterable<
   for (let reads = 1; reads <= readsMax; reads += 1) {
     const trial = readAfterWrite(quorum, longTails, random);
     if (trial.isStale) stale += 1;
-    readMs += trial.readMs;
-    writeMs += trial.writeMs;
+    readMs += clientRoundTripMs + trial.readMs;
+    writeMs += clientRoundTripMs + trial.writeMs;
     if (reads % readsInStep === 0)
       yield { reads, readsMax, stale, readMs: readMs / reads, writeMs: writeMs / reads };
   }

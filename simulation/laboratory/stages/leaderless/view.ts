@@ -55,6 +55,7 @@ function kindOfRequest(request: PeerRequest, sender: LeaderlessNode, to: string)
   switch (request.kind) {
     case 'join': {
       const { revisions, standsInFor } = request;
+      if (revisions.length === 0) return ['nothing_left', 'routine'];
       if (standsInFor !== undefined && standsInFor !== to) return ['stand_in', 'replication'];
       const isHint =
         standsInFor === to && revisions.every(({ revision }) => sender.hinted().includes(revision));

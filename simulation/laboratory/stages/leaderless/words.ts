@@ -120,6 +120,13 @@ export const leaderlessWords = {
       ko: '상대에게 없는 리비전을 보냅니다.',
     },
   },
+  nothing_left: {
+    label: { en: 'nothing left', ko: '보낼 것 없음' },
+    why: {
+      en: 'The comparison ends. The revision that this replica meant to send has just been replaced by a newer one.',
+      ko: '비교를 마칩니다. 보내려던 리비전은 방금 더 새로운 것으로 대체되었습니다.',
+    },
+  },
   upkeep: {
     label: { en: 'upkeep', ko: '상태 확인' },
     why: {

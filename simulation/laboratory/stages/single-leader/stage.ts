@@ -79,7 +79,9 @@ export class SingleLeaderStage implements Stage {
     if (request.kind === 'read') return this.#read(request, reply);
     const node = this.machine(request.node);
     const [leader, process] = [node.knownLeader(), node.process()!];
-    if (leader === undefined) return reply({ outcome: 'refused' });
+    // The machine of a dead leader refuses the connection, so the write has certainly not happened.
+    if (leader === undefined || this.machine(leader).process() === undefined)
+      return reply({ outcome: 'refused' });
     if (leader === node.id) return this.#write(request, reply);
     const forwarded = { ...request, node: nameOf(leader) };
     this.#surroundings.lines.ask(

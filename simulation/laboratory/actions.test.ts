@@ -1,0 +1,133 @@
+import { describe, expect, it } from 'vitest';
+import type { Run } from './run.ts';
+import type { Action } from './setup.ts';
+import { all, answers, outcomes, played, sent, shown, states } from './test-runs.ts';
+
+const write = (node: string, value: string): Action => ({ kind: 'write', client: 'minsu', node, value });
+const read = (node: string): Action => ({ kind: 'read', client: 'minsu', node });
+
+/** The chain of causes, the first one first. */
+function why(run: Run, { id }: { readonly id: number }): string {
+  return run
+    .causes(id)
+    .toReversed()
+    .filter(({ kind }) => kind !== 'arrived')
+    .map((one) =>
+      one.kind === 'sent' ? one.message.kind : one.kind === 'acted' ? `${one.action.kind}!` : one.kind,
+    )
+    .join(' ');
+}
+
+describe.each([
+  ['single-leader', 0],
+  ['multi-leader', 1],
+  ['leaderless', 2],
+])('%s', (_, story) => {
+  it('loses requests to a dead node, keeps its disk, and delays requests to a paused node', async () => {
+    const run = await played(
+      'free-play',
+      story,
+      [1_500, write('n1', 'a')],
+      [2_000, { kind: 'kill', node: 'n1' }],
+      [2_000, write('n1', 'b')],
+      [2_100, { kind: 'restart', node: 'n1' }],
+      [3_000, { kind: 'pause', node: 'n1' }],
+      [3_000, read('n1')],
+      [3_200, { kind: 'resume', node: 'n1' }],
+    );
+    expect(outcomes(run)).toBe('ok a, silence b, ok a');
+    expect(answers(run)[2]!.at).toBeGreaterThan(3_200_000);
+    expect(why(run, all(run, 'answered')[1]!)).toMatch(/^read! read /);
+  });
+
+  it('cuts one direction alone, and slows a node', async () => {
+    const run = await played(
+      'free-play',
+      story,
+      [1_500, { kind: 'cut', from: 'n1', to: 'minsu', isOneWay: true }],
+      [1_500, write('n1', 'a')],
+      [3_000, { kind: 'slow', node: 'n2', ms: 100 }],
+      [3_000, read('n2')],
+    );
+    expect(outcomes(run)).toBe('silence a, ok a');
+    expect(answers(run)[1]!.took).toBeGreaterThan(200_000);
+    expect(why(run, all(run, 'lost')[0]!)).toBe('cut! lost');
+  });
+});
+
+it('lets a fast clock send more heartbeats', async () => {
+  const run = await played('free-play', 2, [0, { kind: 'skew', node: 'n1', ms: 0, percent: 200 }]);
+  const count = (node: string) => sent(run, 'heartbeat').filter(({ from }) => from === node).length;
+  expect(count('n1') / count('n2')).toBeCloseTo(2, 0);
+});
+
+it('changes R and W from a moment on, and N for the whole run', async () => {
+  const run = await played(
+    'free-play',
+    2,
+    [100, write('n5', 'a')],
+    [500, { kind: 'quorum', n: 4, r: 3, w: 4 }],
+    [500, write('n1', 'b')],
+    [700, read('n2')],
+  );
+  expect(answers(run).map(({ copies }) => copies.length)).toEqual([2, 4, 3]);
+  expect(shown(run)).toEqual(['b', 'b', 'b', 'b', '']);
+});
+
+it.each([0, 1])('hands the lead to the promoted node %i', async (index) => {
+  const run = await played('free-play', 0, [2_000, { kind: 'promote', node: `n${index + 1}` }]);
+  expect(states(run)[index]!.role).toBe('leader');
+});
+
+it('settles a conflict by a write only after a read of both sides', async () => {
+  const blind = await played('two-datacenters', 0, [8_000, write('n1', 'Ulsan')]);
+  const informed = await played('two-datacenters', 0, [7_900, read('n1')], [8_000, write('n1', 'Ulsan')]);
+  expect(shown(blind)[1]).toMatch(/\+Ulsan$/);
+  expect(shown(informed)).toEqual(['Ulsan', 'Ulsan']);
+});
+
+it('ends the chapters at the first action, and the script only on request', async () => {
+  const [disturbed, left] = [
+    await played('no-order', 0, [1, { kind: 'heal' }]),
+    await played('no-order', 0, [1, { kind: 'leave' }]),
+  ];
+  expect(disturbed.chapters).toHaveLength(1);
+  expect(answers(disturbed)).toHaveLength(4);
+  expect(answers(left)).toEqual([]);
+});
+
+describe('causes', () => {
+  it('lead from an answer over the disk of a follower to its request, also if the disk was busy', async () => {
+    const run = await played(
+      'appointed-leader',
+      0,
+      [100, { kind: 'leave' }],
+      [1_000, write('n1', 'a')],
+      [1_001, write('n1', 'b')],
+    );
+    for (const answer of all(run, 'answered')) {
+      expect(why(run, answer)).toBe(
+        'write! write append_request persisted append_accepted write_ok answered',
+      );
+      expect(run.causes(answer.id).at(-1)!.id).toBe(answer.answer.asked);
+    }
+    expect(outcomes(run)).toBe('ok a, ok b');
+  });
+
+  it('lead from an election to the fault that silenced the leader', async () => {
+    const run = await played('leader-cut-off');
+    expect(why(run, sent(run, 'vote_granted').at(-1)!)).toMatch(/^isolate! timer pre_vote_request /);
+    expect(why(run, sent(run, 'recovered')[0]!)).toMatch(/append_request changed recovered$/);
+  });
+
+  it('lead from a merge, a hint and a repair to a request', async () => {
+    for (const [id, chain] of [
+      ['wiki-for-two', /^write! .* changes fetch revisions /],
+      ['no-failover', /^write! write timer persisted changed hint /],
+      ['versions-6-and-7', /^read! read ask_digest digest ask_document document /],
+    ] as const) {
+      const run = await played(id);
+      expect(why(run, all(run, 'changed').at(-1)!)).toMatch(chain);
+    }
+  });
+});
