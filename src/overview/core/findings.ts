@@ -53,12 +53,14 @@ const rules = {
   cut: ({ answering, asked, silent }) => {
     const isReachedByOthers = ({ last_heard_ms: silentMs = 0, name }: OverviewNode) =>
       silentMs > cutMsMin && answering.some((node) => node !== asked && node.health?.linked.includes(name));
-    const cuts = answering.map(({ cluster, name }) =>
-      some(
-        answering.filter((node) => namesOf(cluster.silent_nodes ?? []).includes(node.name)),
+    const cuts = answering.map(({ cluster, health, name }) => {
+      // A node that has just returned is linked, and still counts as silent for a second.
+      const unheard = namesOf(cluster.silent_nodes ?? []).filter((peer) => !health?.linked.includes(peer));
+      return some(
+        answering.filter((node) => unheard.includes(node.name)),
         name,
-      ),
-    );
+      );
+    });
     return some(silent.filter(isReachedByOthers), asked.name) ?? cuts.find(Boolean);
   },
   notAppointed: (situation) =>
@@ -124,13 +126,17 @@ export type Cause = keyof typeof rules;
 export type Finding = Found & { readonly cause: Cause };
 
 /** These causes follow from any more urgent one about the same nodes. */
-const consequences: readonly Cause[] = ['silent', 'filling', 'idle', 'lagging'];
+const consequences: readonly Cause[] = ['minority', 'silent', 'filling', 'idle', 'lagging'];
+
+/** Each of these says that no leader answers, so the first one is enough. */
+const vacancies: readonly Cause[] = ['onlyWitnesses', 'minority', 'notAppointed', 'leaderSilent', 'electing'];
 
 export function findingsOf(situation: Situation): readonly Finding[] {
   const findings: Finding[] = [];
   for (const [cause, rule] of Object.entries(rules) as [Cause, Rule][]) {
     const found = rule(situation);
-    if (!found) continue;
+    const isSaid = vacancies.includes(cause) && findings.some((each) => vacancies.includes(each.cause));
+    if (!found || isSaid) continue;
     const isNew = (name: string) => findings.every(({ nodes }) => !nodes.includes(name));
     const nodes = consequences.includes(cause) ? found.nodes.filter(isNew) : found.nodes;
     if (nodes.length > 0 || found.nodes.length === 0) findings.push({ ...found, nodes, cause });

@@ -4,8 +4,7 @@ import type { Sentences } from './sentences.ts';
 
 const force = (node: string) =>
   `\`tercet promote ${node} --force --dry-run\` 명령으로 무엇을 잃을 수 있는지 먼저 확인하세요.`;
-const election =
-  '선출은 몇 초면 끝납니다. 오래 걸리면 `tercet promote NODE --force --dry-run` 명령으로 이유를 확인하세요.';
+const election = '선출은 몇 초면 끝납니다. 오래 걸리면 부하와 네트워크를 확인하세요.';
 const renew = '새 인증서로 바꾸세요. 다시 시작할 필요는 없습니다.';
 
 export const korean: Sentences = {
@@ -53,7 +52,7 @@ export const korean: Sentences = {
     ],
     minority: ({ nodes, other, since }) => [
       `과반에 닿지 못합니다. ${nodes} 노드가 ${since}부터 응답하지 않습니다.`,
-      `노드를 시작하거나 네트워크를 확인하세요. 되살릴 수 없을 때만 ${force(other)}`,
+      `노드를 시작하거나 네트워크를 확인하세요. 연결만 끊겼다면 건너편에 리더가 있을 수 있습니다. 되살릴 수 없다면 ${force(other)}`,
     ],
     lostVotes: ({ nodes, other }) => [
       `과반이 없습니다. ${nodes} 노드가 클러스터의 로그 없이 실행 중입니다.`,
@@ -158,8 +157,9 @@ export const korean: Sentences = {
   outside: (node) => `${node} 노드는 클러스터의 쓰기를 받지 않습니다.`,
   apart: '양쪽은 서로 복제하지 않습니다.',
   noWrites: (nodes) => `${nodes} 노드에는 아무것도 저장할 수 없습니다.`,
-  noLeader: '단일 리더 데이터베이스에 쓸 수 없습니다.',
-  noLeaderAt: (node) => `${node} 노드를 통해서는 단일 리더 데이터베이스에 쓸 수 없습니다.`,
+  noLeader: '단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.',
+  noLeaderAt: (node) =>
+    `${node} 노드를 통해서는 단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.`,
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
   unconfirmed: (database, more) =>
     `${database}${more > 0 ? ` 외 ${more}개` : ''} 데이터베이스의 쓰기를 확인해 줄 노드가 모자랍니다.`,

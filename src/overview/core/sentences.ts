@@ -13,12 +13,14 @@ export type Sentences = typeof english;
 
 const has = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'has' : 'have'}`;
 const is = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'is' : 'are'}`;
-const it = ({ isOne }: Named) => (isOne ? 'it' : 'them');
 const force = (node: string) => `\`tercet promote ${node} --force --dry-run\` says what going on may lose.`;
-const election = 'An election takes seconds. If it lasts, `tercet promote NODE --force --dry-run` says why.';
+const election = 'An election takes seconds. If it lasts, check the load and the network.';
 
 const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, action: string]>> = {
-  removed: ({ nodes }) => [`${nodes} was removed from the cluster.`, 'Stop it, or add it again at a member.'],
+  removed: ({ nodes }) => [
+    `${nodes} was removed from the cluster.`,
+    'Stop the node, or add it again at a member.',
+  ],
   split: (named) => [
     `${is(named)} in another cluster than ${named.other}.`,
     'Keep the data of one side: copy the rest to it, and start the other side with empty directories.',
@@ -31,7 +33,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   diskFull: ({ nodes }) => [`The disk is full on ${nodes}.`, 'Make room: writing resumes without a restart.'],
   diskSilent: ({ nodes }) => [
     `The disk does not answer on ${nodes}.`,
-    'Reconnect it: writing resumes without a restart.',
+    'Reconnect the disk: writing resumes without a restart.',
   ],
   diskFailed: ({ nodes }) => [
     `The disk fails on ${nodes}.`,
@@ -41,7 +43,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   late: (named) => [`${has(named)} not answered in time.`, 'If that lasts, check the load and the network.'],
   founding: (named) => [
     `${named.other} has no data yet, and waits for ${named.nodes}.`,
-    `Start ${it(named)}: a cluster is founded once all nodes of \`--peers\` answer.`,
+    `Start ${named.nodes}: a cluster is founded once all nodes of \`--peers\` answer.`,
   ],
   onlyWitnesses: ({ nodes }) => [
     'Only witnesses answer, and they keep no documents.',
@@ -49,7 +51,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   minority: (named) => [
     `No majority in reach: ${has(named)} not answered since ${named.since}.`,
-    `Start ${it(named)}, or check the network. Only for nodes that are gone for good: ${force(named.other)}`,
+    `Start ${named.nodes}, or check the network: the other side of a broken link may have a leader. Only for nodes that are gone for good: ${force(named.other)}`,
   ],
   lostVotes: (named) => [
     `No majority: ${is(named)} running without the cluster's log.`,
@@ -67,7 +69,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   electing: () => ['No leader answers.', election],
   regionMinority: (named) => [
     `No majority in reach in region ${named.other}: ${is(named)} missing.`,
-    `Bring ${it(named)} back, or remove nodes that are gone for good.`,
+    `Bring ${named.nodes} back, or remove nodes that are gone for good.`,
   ],
   regionSilent: ({ nodes, other, since }) => [
     `Region ${other} (${nodes}) has not answered since ${since}.`,
@@ -75,7 +77,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   silent: (named) => [
     `${has(named)} not answered since ${named.since}.`,
-    `Start ${it(named)}, or check the network. After a lost disk, start with an empty directory.`,
+    `Start ${named.nodes}, or check the network. After a lost disk, start with an empty directory.`,
   ],
   regionElecting: ({ other }) => [`Region ${other} has no leader.`, 'An election takes seconds.'],
   diskForgot: ({ nodes }) => [
@@ -124,7 +126,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   detour: ({ other }) => [`Regions do not copy along their topology: ${other}.`, 'Check `--topology`.'],
   leftBehind: (named) => [
     `The cluster went on without ${named.nodes}.`,
-    `Start ${it(named)} again, or remove nodes that never return.`,
+    `Start ${named.nodes} again, or remove nodes that never return.`,
   ],
   versionsDiffer: ({ other }) => [
     `The nodes run different releases (${other}).`,
@@ -151,8 +153,9 @@ export const english = {
   outside: (node: string) => `${node} takes no writes for the cluster.`,
   apart: 'The two sides do not replicate.',
   noWrites: (nodes: string) => `No write can be stored on ${nodes}.`,
-  noLeader: 'Single-leader databases take no writes.',
-  noLeaderAt: (node: string) => `Single-leader databases take no writes through ${node}.`,
+  noLeader: 'Single-leader databases take no writes or linearizable reads.',
+  noLeaderAt: (node: string) =>
+    `Single-leader databases take no writes or linearizable reads through ${node}.`,
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
   unconfirmed: (database: string, more: number) =>
     `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,

@@ -46,7 +46,7 @@ const ledger = { databases: 3, example: 'ledger' };
 const needing = (...needs: Health['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
 const writes = 'All databases take writes.';
-const notHere = 'Single-leader databases take no writes through n2.';
+const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
 
 const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, says: string])[] = [
@@ -60,7 +60,7 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['silent', 'bad', { n3: dead, all: needing({ ...owned, stand_ins: ['n1'], pw: 2 }) }, unconfirmed],
   ['late', 'warn', { n1: { silent: { late: true } } }, 'The next answer will show'],
   ['leaderSilent', 'bad', { n1: dead }, notHere],
-  ['electing', 'bad', { all: unled }, 'take no writes.'],
+  ['electing', 'bad', { all: unled }, 'take no writes'],
   [
     'notAppointed',
     'bad',
@@ -79,7 +79,7 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['notAdded', 'bad', { n1: dead, n3: dead, n2: { ...empty, awaits_admission: true } }, 'add n2=http://n2'],
   ['split', 'bad', { n2: { split: { nodes: [{ name: 'n3', url: null }], advice: '' } } }, 'do not replicate'],
   ['diskFull', 'warn', { n2: disk('disk_full') }, 'take writes through n1, n3.'],
-  ['diskFull', 'bad', { n2: disk('disk_full'), n3: disk('disk_full') }, 'take no writes. Make room'],
+  ['diskFull', 'bad', { n2: disk('disk_full'), n3: disk('disk_full') }, 'reads. Make room'],
   ['diskFull', 'bad', { all: disk('disk_full') }, 'No write can be stored on n1, n2, n3.'],
   ['diskSilent', 'warn', { n3: { disk: 'the disk has not answered for 3 s' } }, 'through n1, n2.'],
   ['diskFailed', 'warn', { n3: disk('disk_failure') }, 'fails on n3'],
@@ -124,4 +124,5 @@ test('a second fault is named too, and the consequences of the first are not', (
   const lagging = { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) };
   const { cause, others } = askN2({ n1: lagging, n2: { health: { damaged_values: 1 } }, n3: dead });
   expect([cause, ...others.map((other) => other.cause)]).toEqual(['silent', 'damaged']);
+  expect(askN2({ n1: dead }).others).toEqual([]);
 });
