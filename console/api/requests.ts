@@ -37,10 +37,12 @@ export interface Asking {
 /** The node's refusal, with its reason as the message. The status is 0 when no node answered. */
 export class Refusal extends Error {
   readonly status: number;
+  readonly headers: Headers | undefined;
 
-  constructor(status: number, reason: string) {
+  constructor(status: number, reason: string, headers?: Headers) {
     super(reason);
     this.status = status;
+    this.headers = headers;
   }
 }
 
@@ -62,7 +64,11 @@ export async function request(path: string, asking: Asking = {}): Promise<Respon
     answer = await fromAnyNode(path, asking);
   if (answer.ok) return answer;
   const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
-  throw new Refusal(answer.status, reason ?? error ?? `${answer.status} ${answer.statusText}`);
+  throw new Refusal(
+    answer.status,
+    reason ?? error ?? `${answer.status} ${answer.statusText}`,
+    answer.headers,
+  );
 }
 
 async function fromAnyNode(path: string, asking: Asking): Promise<Response> {

@@ -1,3 +1,99 @@
+/** The first page: figures, the nodes by region, the epochs, and the events. */
+
+import { useState } from 'preact/hooks';
+import type { OverviewNode } from '../../src/overview/core/overview.ts';
+import { databaseCount, type Situation } from '../../src/overview/core/situation.ts';
+import { majorityOf } from '../../src/replication/quorum.ts';
+import { shownCount } from '../parts/figures.ts';
+import { linkTo } from '../shell/place.ts';
+import { ChangeButton, ChangeDialog, type Wish } from './changes.tsx';
+import { EpochLines } from './epoch-lines.tsx';
+import { EventList } from './event-list.tsx';
+import { verdict, WithCommands } from './headline.tsx';
+import { NodeCard } from './node-card.tsx';
+import { clusterNow, exactTime } from './times.ts';
+import { failure, overview, situation } from './watch.ts';
+import { words } from './words.ts';
+import './cluster.css';
+
 export function ClusterPage() {
-  return <h1>Cluster</h1>;
+  // The dialog belongs to the page, because a change takes away the button that began it.
+  const [wish, setWish] = useState<Wish | undefined>(undefined);
+  const [outcome, setOutcome] = useState('');
+  const now = situation.value;
+  if (now === undefined) return <h1>{words().cluster}</h1>;
+  return (
+    <>
+      <div class="heading">
+        <h1>{words().cluster}</h1>
+        <small>{words().seenFrom(now.asked.name, exactTime(clusterNow()))}</small>
+        {!failure.value && <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />}
+      </div>
+      <p class={outcome ? 'note' : 'unseen'} role="status">
+        {outcome}
+      </p>
+      {verdict.value?.others.map(({ action, cause, what }) => (
+        <p key={cause} class="note warn">
+          <span>
+            <strong>{what}</strong> <WithCommands text={action} />
+          </span>
+        </p>
+      ))}
+      {!failure.value && <Figures now={now} />}
+      <div class="cluster-regions">
+        {[...nodesByRegion(now)].map(([region, nodes]) => (
+          <section key={region} style={{ '--nodes': nodes.length }}>
+            <h2>{region === null ? words().nodes : words().region(region)}</h2>
+            <div>
+              {nodes.map((node) => (
+                <NodeCard key={node.name} node={node} now={now} onWish={setWish} />
+              ))}
+            </div>
+          </section>
+        ))}
+      </div>
+      <div class="cluster-history">
+        <EpochLines now={now} />
+        <EventList />
+      </div>
+      {wish && <ChangeDialog {...wish} now={now} onDone={setOutcome} onClose={() => setWish(undefined)} />}
+    </>
+  );
+}
+
+function Figures({ now: { answering, catalog, group, view } }: { readonly now: Situation }) {
+  const voters = group.electors.length;
+  const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
+  const figures = {
+    voters: (
+      <>
+        {voters - group.missing.length} / {voters}{' '}
+        <small>{words().needed(majorityOf(Math.max(1, voters)))}</small>
+      </>
+    ),
+    committed: shownCount(view.commit),
+    databases: <a href={linkTo('databases')}>{shownCount(catalog && databaseCount(catalog))}</a>,
+    conflicts: <a href={linkTo('conflicts')}>{shownCount(conflicts)}</a>,
+  };
+  return (
+    <dl class="cluster-figures">
+      {Object.entries(figures).map(([name, figure]) => (
+        <div key={name}>
+          <dt>{words()[name as keyof typeof figures]}</dt>
+          <dd>{figure}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+function nodesByRegion({ view }: Situation): ReadonlyMap<string | null, readonly OverviewNode[]> {
+  const listed = overview.value?.nodes ?? [];
+  const behind = (view.left_behind ?? [])
+    .filter((name) => listed.every((node) => node.name !== name))
+    .map((name) => ({ name, url: null, region: null, answers: false }));
+  const regions = new Map<string | null, readonly OverviewNode[]>();
+  for (const node of [...listed, ...behind])
+    regions.set(node.region, [...(regions.get(node.region) ?? []), node]);
+  return regions;
 }

@@ -1,3 +1,66 @@
+/** The sentence above every page. */
+
+import { computed } from '@preact/signals';
+import { CircleCheck, OctagonAlert, TriangleAlert } from 'lucide-preact';
+import { useEffect } from 'preact/hooks';
+import { dictionary } from '../../examples/shared/language.ts';
+import { english } from '../../src/overview/core/sentences.ts';
+import { korean } from '../../src/overview/core/sentences-korean.ts';
+import { type Verdict, verdictOf } from '../../src/overview/core/verdict.ts';
+import { hasStatus } from '../api/requests.ts';
+import { untilSignedIn } from '../api/session.ts';
+import { timeBefore } from './times.ts';
+import { failure, overview, watchCluster } from './watch.ts';
+import { words } from './words.ts';
+import './headline.css';
+
+const sentences = dictionary({ en: english, ko: korean });
+const icons = { good: CircleCheck, warn: TriangleAlert, bad: OctagonAlert };
+
+export const verdict = computed((): Verdict | undefined => {
+  const error = failure.value;
+  if (error === undefined) return overview.value && verdictOf(overview.value, sentences(), timeBefore);
+  const unknown = verdictOf(undefined, sentences(), timeBefore);
+  if (hasStatus(error, 401)) return { ...unknown, what: words().signedOut, action: '' };
+  if (!hasStatus(error, 0)) return { ...unknown, what: words().noOverview, action: error.message };
+  return overview.value ? { ...unknown, what: words().lost(overview.value.node, timeBefore(0)) } : unknown;
+});
+
 export function Headline() {
-  return null;
+  useEffect(watchCluster, []);
+  const { action = '', effect, tone, what = words().asking } = verdict.value ?? {};
+  const Icon = tone && icons[tone];
+  return (
+    <div class={`headline ${tone ?? ''}`}>
+      {Icon && <Icon aria-hidden="true" />}
+      <p aria-live="polite" aria-atomic="true">
+        <strong>{what}</strong> {effect} <WithCommands text={action} /> {failure.value && <WaysOut />}
+      </p>
+    </div>
+  );
+}
+
+export function WithCommands({ text }: { readonly text: string }) {
+  return <>{text.split('`').map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</>;
+}
+
+/** The rules of browsers may keep this page from nodes that run well. */
+function WaysOut() {
+  if (hasStatus(failure.value, 401)) {
+    return (
+      <button type="button" onClick={untilSignedIn}>
+        {words().signIn}
+      </button>
+    );
+  }
+  const others = overview.value?.nodes.filter(({ name, url }) => url && name !== overview.value?.node);
+  return (
+    <>
+      {others?.map(({ name, url }) => (
+        <a key={name} href={`${url}/_console/`}>
+          {words().consoleOf(name)}
+        </a>
+      ))}
+    </>
+  );
 }

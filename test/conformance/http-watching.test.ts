@@ -39,7 +39,7 @@ test('the page has a strict policy and is never cached, and its files are compre
   expect(page.headers.get('cache-control')).toBe('no-store');
   expect(page.headers.get('content-security-policy')).toMatch(
     new RegExp(
-      `^default-src 'none'; script-src 'self';.* connect-src 'self' ${site.urls[0]} ${site.urls[2]};`,
+      `^default-src 'none'; script-src 'self';.* connect-src 'self' ${site.urls[0]} ${site.urls[2]} ${site.urls[1]};`,
     ),
   );
   const path = `/_console/${/assets\/[^"]+\.js/.exec(await page.text())}`;

@@ -92,15 +92,15 @@ function endsWithSlash({ request }: Exchange): boolean {
   return /^[^?]*\/(\?|$)/.test(request.url ?? '');
 }
 
-/** The page may ask the other nodes, because the node that served it may die. */
-function contentPolicy({ services }: Exchange): string {
-  const others = services.node.peers.map(({ url }) => url).filter((url) => policyOrigin.test(url));
+/** The page may ask each node at its own address, because the node or the proxy that served it may die. */
+function contentPolicy({ services: { node } }: Exchange): string {
+  const nodes = [...node.peers, node].map(({ url = '' }) => url).filter((url) => policyOrigin.test(url));
   return [
     "default-src 'none'",
     "script-src 'self'",
     "style-src 'self'",
     "img-src 'self' blob:",
-    ["connect-src 'self'", ...others].join(' '),
+    ["connect-src 'self'", ...nodes].join(' '),
     "worker-src 'self'",
     "base-uri 'none'",
     "form-action 'none'",

@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import type { ClusterEvent, Fact } from '../../src/overview/core/events.ts';
+import { epochsOf, incidentsOf } from './history.ts';
+
+const seen = (ms: number, node: string, fact: Fact): ClusterEvent => ({
+  ...fact,
+  node,
+  id: `${node}-${ms}`,
+  at: new Date(ms).toISOString(),
+});
+const led = (term: number, leader: string | null): Fact => ({ kind: 'role', role: 'follower', term, leader });
+const link = (up: boolean): Fact => ({ kind: 'link', peer: 'n1', up });
+
+test('a follower that is cut off for a while does not lengthen the time without a leader', () => {
+  const events = [
+    seen(0, 'n2', led(2, 'n1')),
+    seen(100, 'n3', led(2, null)),
+    seen(900, 'n2', led(2, null)),
+    seen(950, 'n2', led(3, null)),
+    seen(1_000, 'n2', led(3, 'n2')),
+    seen(9_000, 'n3', led(3, 'n2')),
+  ];
+  expect(epochsOf(events, undefined, [{ term: 1, leader: 'n3#0a1b' }])).toEqual([
+    { term: 1, leader: 'n3' },
+    { term: 2, leader: 'n1', from: 0, vacancyMs: 0 },
+    { term: 3, leader: 'n2', from: 1_000, vacancyMs: 100 },
+  ]);
+});
+
+test('a lost link that two nodes notice is one incident, and its second loss another', () => {
+  const events = [
+    seen(0, 'n2', link(false)),
+    seen(5, 'n3', link(false)),
+    seen(10, 'n2', link(true)),
+    seen(20, 'n2', link(false)),
+  ];
+  expect(incidentsOf(events).map(({ nodes }) => [...nodes])).toEqual([['n2'], ['n2'], ['n2', 'n3']]);
+});

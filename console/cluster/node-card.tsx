@@ -1,0 +1,118 @@
+/** One node: its role, how far it is, its disk, and the changes that apply to it. */
+
+import { isLow, lagMsMax } from '../../src/overview/core/findings.ts';
+import type { OverviewNode } from '../../src/overview/core/overview.ts';
+import { namesOf, type Situation } from '../../src/overview/core/situation.ts';
+import type { ShownLink } from '../../src/overview/core/status-answers.ts';
+import { hasStatus } from '../api/requests.ts';
+import { epochClass, roleName, roleSymbol } from '../diagram/epochs.ts';
+import { shownBytes, shownCount } from '../parts/figures.ts';
+import { ChangeButton, changesFor, type Wish } from './changes.tsx';
+import { shownSpan } from './times.ts';
+import { failure } from './watch.ts';
+import { words } from './words.ts';
+
+interface NodeProps {
+  readonly node: OverviewNode;
+  readonly now: Situation;
+}
+
+type Row = readonly [label: string, value: string, isAlarming?: boolean];
+
+export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (wish: Wish) => void }) {
+  const { cluster, name, url } = node;
+  const state = stateOf({ node, now });
+  const role = (cluster?.kind === 'voter' ? cluster.role : cluster?.kind) ?? '';
+  const term = state === undefined ? cluster?.term : undefined;
+  const leadsRegion = !state && now.regions.some(({ leader }) => leader === name);
+  return (
+    <article class={`cluster-node is-${state ?? role} ${epochClass(term)}`} aria-label={name}>
+      <header>
+        <span class="cluster-symbol" aria-hidden="true">
+          {roleSymbol(state === 'silent' ? 'off' : (state ?? role)) || '?'}
+        </span>
+        <div>
+          <h3>{name}</h3>
+          <p>
+            {state ? words().states[state] : roleName(role)}
+            {leadsRegion && ` · ${words().leadsRegion}`}
+          </p>
+        </div>
+        {term !== undefined && <span class="badge">{words().epoch(term)}</span>}
+      </header>
+      {!failure.value && <Figures node={node} now={now} />}
+      <footer>
+        <small>
+          {url && <a href={`${url}/_console/`}>{new URL(url).host}</a>}{' '}
+          {cluster?.version && `· ${cluster.version}`}
+        </small>
+        {!failure.value &&
+          changesFor(node, now).map((change) => (
+            <ChangeButton key={change} wish={{ change, node: name }} onWish={onWish} />
+          ))}
+      </footer>
+    </article>
+  );
+}
+
+/** Undefined: the node works in its role. */
+function stateOf({ node: { cluster, late, name }, now: { answering, asked, view } }: NodeProps) {
+  if (failure.value) return name === asked.name && hasStatus(failure.value, 0) ? 'silent' : 'unknown';
+  if (view.left_behind?.includes(name)) return 'behind';
+  if (cluster === undefined) return late ? 'late' : 'silent';
+  if (!namesOf(answering).includes(name)) return 'stranger';
+  if (cluster.kind === null) return cluster.removed ? 'removed' : 'idle';
+  return cluster.role === 'leader' && cluster.term < view.term ? 'deposed' : undefined;
+}
+
+function Figures(props: NodeProps) {
+  const room = props.node.health?.room;
+  return (
+    <div>
+      <dl>
+        {rowsOf(props).map(([label, value, isAlarming]) => (
+          <div key={label}>
+            <dt>{label}</dt>
+            <dd class={isAlarming ? 'error' : ''}>{value}</dd>
+          </div>
+        ))}
+      </dl>
+      {room && (
+        <progress
+          aria-label={words().diskUsed}
+          max={room.size_bytes}
+          value={room.size_bytes - room.free_bytes}
+        />
+      )}
+    </div>
+  );
+}
+
+function rowsOf({
+  node: { cluster, health, last_heard_ms: silentMs, name },
+  now,
+}: NodeProps): readonly Row[] {
+  const text = words();
+  const { lag_entries: entries, lag_ms: lagMs } = now.view.nodes.findLast((each) => each.name === name) ?? {};
+  const lag = entries ? `${text.entries(shownCount(entries))} · ${shownSpan(lagMs ?? 0)}` : text.noLag;
+  const rows: Row[] = [];
+  if (cluster) rows.push([text.applied, shownCount(cluster.applied)]);
+  else if (silentMs) rows.push([text.silentFor, shownSpan(silentMs), true]);
+  rows.push([text.lag, typeof entries === 'number' ? lag : '–', (lagMs ?? 0) > lagMsMax]);
+  rows.push(...(cluster?.links ?? []).map(linkRow));
+  if (health) rows.push([text.hints, shownCount(health.hints)]);
+  if (cluster?.disk) rows.push([text.disk, text.noWrites, true]);
+  else if (health?.room)
+    rows.push([text.disk, text.free(shownBytes(health.room.free_bytes)), isLow(health.room)]);
+  return rows;
+}
+
+function linkRow({ changes_pending: pending, error, from, lag_ms: lagMs = 0 }: ShownLink): Row {
+  const text = words();
+  if (pending === null || error) return [text.from(from), error ? text.states.silent : '–', Boolean(error)];
+  return [
+    text.from(from),
+    pending === 0 ? text.current : text.waiting(shownCount(pending)),
+    lagMs > lagMsMax,
+  ];
+}

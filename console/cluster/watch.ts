@@ -1,0 +1,77 @@
+/** The state of the cluster for all pages. A visible tab asks for the overview each second, and at once after an event. */
+
+import { batch, computed, signal } from '@preact/signals';
+import type { ClusterEvent } from '../../src/overview/core/events.ts';
+import type { Overview } from '../../src/overview/core/overview.ts';
+import { situationOf } from '../../src/overview/core/situation.ts';
+import { learnNodes } from '../api/nodes.ts';
+import { ask, hasStatus } from '../api/requests.ts';
+import { withEvents } from './history.ts';
+import { SharedStream } from './shared-stream.ts';
+
+const everyMs = 1_000;
+/** The events of one election lead to few questions. */
+const gatherMs = 50;
+const patienceMs = 1_500;
+const eventsAsked = { all: 1_000, latest: 10 };
+
+/** The last one that came. It is outdated while there is a {@link failure}. */
+export const overview = signal<Overview | undefined>(undefined);
+export const failure = signal<Error | undefined>(undefined);
+export const situation = computed(() => overview.value && situationOf(overview.value));
+/** The events of all nodes, oldest first. The page keeps those of a node that has died. */
+export const events = signal<readonly ClusterEvent[]>([]);
+
+let hasGap = true;
+
+/** Returns the function that ends the watch. */
+export function watchCluster(): () => void {
+  const ending = new AbortController();
+  let wake = () => {};
+  const stream = new SharedStream(() => wake());
+  document.addEventListener('visibilitychange', () => wake(), ending);
+  void (async () => {
+    while (!ending.signal.aborted) {
+      const next = new Promise<void>((resolve) => {
+        wake = resolve;
+        setTimeout(resolve, everyMs);
+      });
+      if (!document.hidden) await look();
+      if (document.hidden || failure.peek()) stream.release();
+      else stream.keep();
+      await next;
+      await new Promise((resolve) => setTimeout(resolve, gatherMs));
+    }
+    stream.close();
+  })();
+  return () => ending.abort();
+}
+
+async function look(): Promise<void> {
+  const query = { limit: 0, events: hasGap ? eventsAsked.all : eventsAsked.latest };
+  const last = failure.peek();
+  try {
+    // A slow line gets more time at the second attempt. The sign-in opens once.
+    const asking = {
+      query,
+      patienceMs: last ? 4 * patienceMs : patienceMs,
+      withoutSignIn: hasStatus(last, 401),
+    };
+    take(await ask<Overview>('_cluster/overview', asking));
+  } catch (error) {
+    failure.value = error as Error;
+  }
+}
+
+function take(next: Overview): void {
+  const known = new Set(events.peek().map(({ id }) => id));
+  const told = next.nodes.map((node) => node.events ?? []);
+  hasGap = told.some((some) => some.length === eventsAsked.latest && !known.has(some[0]!.id));
+  learnNodes(next.nodes.flatMap(({ url }) => url ?? []));
+  batch(() => {
+    overview.value = next;
+    failure.value = undefined;
+    const news = told.flat().filter(({ id }) => !known.has(id));
+    if (news.length > 0) events.value = withEvents(events.peek(), news);
+  });
+}

@@ -1,0 +1,102 @@
+/** The cluster page over real processes, which join, leave and die. The tests tell one story, in their order. */
+
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, onTestFinished, test } from 'vitest';
+import { launchChromium } from '../end-to-end/chromium.ts';
+import { openHarness, type TestNode } from '../end-to-end/harness.ts';
+import { makeConsole } from '../end-to-end/sample.ts';
+import { agreedLeader, createDatabase } from '../end-to-end/single-leader-cluster.ts';
+import { freePorts } from '../ports.ts';
+import { openSite, startPrefixProxy } from './site.ts';
+import { inspect, signIn, visit } from './visit.ts';
+
+const harness = openHarness();
+const expected = /net::ERR_|status of 50[23]|CORS policy/;
+let browser: Browser;
+let nodes: readonly TestNode[];
+
+beforeAll(async () => {
+  const ports = await freePorts(3);
+  const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
+  const starting = ['seoul', 'oregon', 'berlin'].map((region, at) =>
+    harness.startNode({
+      name: `n${at + 1}`,
+      port: ports[at]!,
+      peers,
+      flags: ['--region', region, '--cors-origins', 'loopback'],
+    }),
+  );
+  [browser, nodes] = await Promise.all([launchChromium(), Promise.all(starting), makeConsole()]);
+  await createDatabase(nodes, 'notes', 'strategy=multi-leader');
+});
+afterAll(() => Promise.all([browser.close(), harness.close()]));
+
+const says = (page: Page, text: string | RegExp) => page.locator('.headline', { hasText: text }).waitFor();
+const shows = (page: Page, name: string, text: string) =>
+  page.getByRole('article', { name }).locator('header', { hasText: text }).waitFor();
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+
+test('the mouse adds a node, gives it a vote, and removes it after a dry run', async () => {
+  const joining = harness.startNode({ name: 'n4', flags: ['--join', nodes[0]!.url] });
+  const page = await visit(browser, nodes[0]!.url);
+  await says(page, 'All is well: 3 nodes answer');
+  await inspect(page, 'cluster/well');
+  const dialog = page.getByRole('dialog');
+  await button(page, 'Add a node').click();
+  await dialog.getByLabel('Name').fill('n4');
+  await dialog.getByLabel('Address').fill((await joining).url);
+  await dialog.getByRole('button', { name: 'Add a node' }).click();
+  await says(page, 'All is well: 4 nodes answer');
+  await button(page, 'Make voter: n4').click();
+  await dialog.getByText('Voters afterwards: 4').waitFor();
+  await button(page, 'Make voter').click();
+  await shows(page, 'n4', 'follower');
+  await button(page, 'Remove: n4').click();
+  await dialog.getByText('Voters afterwards: 3').waitFor();
+  await dialog.getByLabel('Type the name').fill('n4');
+  await inspect(page, 'cluster/remove');
+  await button(page, 'Remove').click();
+  await page.getByText('n4 is no member any more').waitFor();
+  await (await joining).kill();
+});
+
+test('the page outlives the leader that served it, and forces the last node to lead', async () => {
+  const { leader, term } = await agreedLeader(nodes);
+  const [second, last] = nodes.filter((node) => node !== leader) as [TestNode, TestNode];
+  const proxy = await startPrefixProxy(leader.url);
+  onTestFinished(proxy.close);
+  const page = await visit(browser, `${proxy.url}/`, { expected });
+  await shows(page, leader.name, 'leader');
+  await leader.kill();
+  await shows(page, leader.name, 'no answer');
+  await says(page, /has not answered since .* All databases take writes/);
+  await page.getByText(`${leader.name} · epoch ${term}`).waitFor();
+  await inspect(page, 'cluster/leader-killed');
+  await second.kill();
+  await says(page, `Single-leader databases take no writes or linearizable reads through ${last.name}.`);
+  await button(page, `Force to lead: ${last.name}`).press('Enter');
+  await page.getByText('acknowledged writes among it').waitFor();
+  await inspect(page, 'cluster/force');
+  await page.keyboard.type(`${last.name}\n`);
+  await says(page, 'The cluster went on without');
+});
+
+test('the keyboard changes the leader, signed in, in Korean; a page that may ask no other node links to them', async () => {
+  const site = await openSite({ admins: { anna: 'secret' }, region: 'seoul' });
+  onTestFinished(site.close);
+  const page = await visit(browser, `${site.proxied}/`, { locale: 'ko-KR', expected });
+  await signIn(page, 'anna', 'secret');
+  await button(page, '리더로 지정: n2').press('Enter');
+  await page.getByText('잃을 수 있는 것').waitFor();
+  await page.keyboard.press('Tab');
+  await page.keyboard.press('Enter');
+  await says(page, '리더는 n2입니다');
+  await page.getByText('리전 리더').waitFor();
+  await inspect(page, 'cluster/korean');
+  await site.nodes[2]!.close();
+  await says(page, '클러스터의 상태를 알 수 없습니다');
+  await shows(page, 'n2', '알 수 없음');
+  await inspect(page, 'cluster/unreached');
+  await page.getByRole('link', { name: 'n1 콘솔 열기' }).press('Enter');
+  await page.waitForURL(`${site.urls[0]}/_console/`);
+});
