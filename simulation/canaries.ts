@@ -177,6 +177,21 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     profile: 'regrow',
     seedsMax: 20,
   },
+  'second-votes-alone': {
+    explanation: 'a group grows from one voter to two, although a third node is on its way',
+    canary: {
+      joiningStep: (step) =>
+        typeof step === 'object' && 'partner' in step ? { ...step, partner: undefined } : step,
+    },
+    profile: 'grow',
+    seedsMax: 20,
+  },
+  'pair-before-disk': {
+    explanation: 'two nodes hear of their votes before the only voter has the change on its disk',
+    canary: { core: forgetPairing },
+    profile: 'grow',
+    seedsMax: 20,
+  },
   'side-not-fenced': {
     explanation: 'nodes ignore a membership that was forced on other nodes',
     canary: { core: hearNoLineage },
@@ -313,6 +328,17 @@ function hearNoLineage(core: RaftCore, raft: Raft): RaftCore {
   const isOfAnother = (event: RaftEvent) =>
     event.kind === 'received' && event.message.lineage !== raft.lineage;
   return around(core, { event: (event) => (isOfAnother(event) ? undefined : event) });
+}
+
+function forgetPairing(core: RaftCore, raft: Raft): RaftCore {
+  return around(core, {
+    event: (event) => {
+      const { role } = raft;
+      if (role.kind === 'leader' && role.change !== undefined)
+        role.change = { ...role.change, isPaired: false };
+      return event;
+    },
+  });
 }
 
 function hearNoSilence(core: RaftCore): RaftCore {

@@ -48,6 +48,8 @@ export class Nemesis {
   #hasForced = false;
   /** The one node that may lose its disk while it is being taken in. */
   #unlucky: SimulatedNode | undefined;
+  /** The one node that stopped as it got its vote. The others have to go on without it. */
+  #gone: SimulatedNode | undefined;
 
   constructor({ world, cluster, operator, profile, faults, canary }: NemesisOptions) {
     this.#world = world;
@@ -67,6 +69,8 @@ export class Nemesis {
     if (this.#faults.includes('figure_8')) this.#stageFigureEight();
     if (this.#faults.includes('wipe_again'))
       this.#operator.watch((node, change) => this.#wipeAgain(node, change));
+    if (this.#faults.includes('at_vote'))
+      this.#operator.watch((node, change) => this.#strikeAtVote(node, change));
     this.#next();
   }
 
@@ -95,7 +99,7 @@ export class Nemesis {
   #chooseMajority(): string[] {
     // The majority is chosen among nodes with documents: a witness has only positions of entries, and needs a voter that has
     // their content.
-    const nodes = this.#cluster.nodes.filter((node) => !node.isWitness());
+    const nodes = this.#cluster.nodes.filter((node) => !node.isWitness() && node !== this.#gone);
     const shuffled = this.#random.sample(nodes, nodes.length).map((node) => node.id);
     const count = shuffled.findIndex((_, index) => this.#cluster.isMajority(shuffled.slice(0, index + 1)));
     assert(count >= 0, 'those whose disks are left are a majority');
@@ -152,6 +156,8 @@ export class Nemesis {
       case 'new_leader':
       case 'figure_8':
       case 'wipe_again':
+      case 'hasty_vote':
+      case 'at_vote':
       case 'witness':
         // These faults wait for their moments, see start(), or last for the whole run.
         return;
@@ -275,6 +281,25 @@ export class Nemesis {
       if (!this.#isActive || node !== this.#unlucky) return;
       this.#note('strikes', 'wipe_again');
       this.#empty(node);
+    });
+  }
+
+  #strikeAtVote(node: SimulatedNode, change: MembershipChange): void {
+    const leader = this.#cluster.leader();
+    if (!this.#isActive || leader === undefined) return;
+    // With a slow disk, a change reaches the others before the leader has it.
+    leader.disk.setCondition({ ...calmDisk, syncMsMin: 100, syncMsMax: 150 });
+    if (change.kind !== 'promote_learner') return;
+    this.#note('strikes', 'at_vote');
+    if (this.#gone === undefined && this.#random.chance(0.4)) {
+      this.#gone = node;
+      node.crash();
+      return;
+    }
+    this.#world.after(microsecondsOf(this.#random.between(0, 200)), () => {
+      if (!this.#isActive) return;
+      this.#crash([leader]);
+      this.#isolate(leader);
     });
   }
 

@@ -6,7 +6,7 @@
  * (joining.ts).
  */
 
-import type { JoiningStep } from '../src/log/group/joining.ts';
+import type { Arrivals, JoiningStep } from '../src/log/group/joining.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Cluster } from './cluster.ts';
 import type { SimulatedNode } from './simulated-node.ts';
@@ -18,6 +18,8 @@ export interface OperatorOptions {
   readonly world: World;
   readonly cluster: Cluster;
   readonly appointsLeaders: boolean;
+  /** A second voter does not wait for a third one, as in a region whose third node is silent. Default: it waits. */
+  readonly isHasty?: boolean;
 }
 
 export class Operator {
@@ -77,8 +79,19 @@ export class Operator {
     }
   }
 
+  #arrivals(): Arrivals {
+    const { cluster, isHasty = false } = this.#options;
+    const asked = new Map([...this.#joining].map((name) => [name, { id: cluster.node(name).id }]));
+    return {
+      isExpected: () => true,
+      asked: isHasty ? new Map() : asked,
+      announced: [],
+      awaitsAbsent: !isHasty,
+    };
+  }
+
   #takeStep(asked: SimulatedNode, node: SimulatedNode): JoiningStep {
-    const step = asked.joiningStep(node.id);
+    const step = asked.joiningStep(node.id, this.#arrivals());
     if (typeof step === 'object') {
       asked.request((id) => ({ kind: 'change_membership', id, change: step }));
       this.#watch?.(node, step);

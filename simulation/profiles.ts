@@ -41,10 +41,22 @@ export const faultKinds = [
   'wipe_again',
   /** A voter gives up its vote for a learner that is to replace it. */
   'demotion',
+  /** A second voter does not wait for a third one. */
+  'hasty_vote',
+  /** A node stops for good as it gets its vote, or the leader crashes and is cut off as it gives the vote. */
+  'at_vote',
 ] as const;
 
 /** Faults with profiles of their own, which `all` leaves out. */
-const ownStories: readonly FaultKind[] = ['figure_8', 'copy', 'move', 'wipe_again', 'demotion'];
+const ownStories: readonly FaultKind[] = [
+  'figure_8',
+  'copy',
+  'move',
+  'wipe_again',
+  'demotion',
+  'hasty_vote',
+  'at_vote',
+];
 
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -103,7 +115,9 @@ const profiles: Readonly<Record<string, Profile>> = {
   wipe: { ...usual, faults: ['wipe', 'crash', 'partition', 'membership', 'transfer'] },
   refill: { ...usual, faults: ['wipe', 'wipe_again', 'crash', 'partition', 'transfer'] },
   /** Disks are lost while the group of a forced leader grows again. */
-  regrow: { ...usual, faults: ['force', 'wipe_again'] },
+  regrow: { ...usual, faults: ['force', 'wipe_again', 'hasty_vote'] },
+  /** Nodes fail while the group of a forced leader grows from one voter to three. */
+  grow: { ...usual, faults: ['force', 'at_vote'] },
   replace: { ...usual, faults: ['membership', 'demotion', 'crash', 'partition', 'transfer'] },
   force: { ...usual, faults: ['force', 'crash', 'partition', 'isolate_leader', 'bad_links'] },
   /** The state that replaces a given-up one takes long to reach the disk. */

@@ -17,7 +17,7 @@ import {
   type GroupWrite,
   type ReadLog,
 } from '../src/log/group/driver-log.ts';
-import { type JoiningStep, nextJoiningStep } from '../src/log/group/joining.ts';
+import { type Arrivals, type JoiningStep, nextJoiningStep } from '../src/log/group/joining.ts';
 import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
 import {
   asIndex,
@@ -244,8 +244,8 @@ export class Replica {
     return lastPosition(this.#raft.log);
   }
 
-  joiningStep(id: NodeId): JoiningStep {
-    const step = nextJoiningStep(this.#raft, { id, was: undefined, url: undefined }, () => true);
+  joiningStep(id: NodeId, arrivals: Arrivals): JoiningStep {
+    const step = nextJoiningStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
     return this.#start.canary.joiningStep?.(step, id, this.#raft) ?? step;
   }
 

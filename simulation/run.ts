@@ -99,7 +99,12 @@ function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
     hasWitness: faults.includes('witness'),
     hasMoves: faults.includes('move'),
   });
-  const operator = new Operator({ world, cluster, appointsLeaders: faults.includes('appointed') });
+  const operator = new Operator({
+    world,
+    cluster,
+    isHasty: faults.includes('hasty_vote'),
+    appointsLeaders: faults.includes('appointed'),
+  });
   const random = world.random.fork('workload');
   const workload = new Workload({
     world,

@@ -15,7 +15,7 @@ import {
   recoveredKey,
   storedTerm,
 } from '../src/log/group/driver-log.ts';
-import type { JoiningStep } from '../src/log/group/joining.ts';
+import type { Arrivals, JoiningStep } from '../src/log/group/joining.ts';
 import { diskDigits, nodeIdOf } from '../src/log/group/node-id.ts';
 import {
   asIndex,
@@ -245,8 +245,8 @@ export class SimulatedNode {
   }
 
   /** The leader's next step to add this member. */
-  joiningStep(id: NodeId): JoiningStep {
-    return this.#replica?.joiningStep(id) ?? 'not_leader';
+  joiningStep(id: NodeId, arrivals: Arrivals): JoiningStep {
+    return this.#replica?.joiningStep(id, arrivals) ?? 'not_leader';
   }
 
   isUp(): boolean {

@@ -29,16 +29,24 @@ export interface Removal {
   readonly warning?: string;
 }
 
+/** Other members that change when a node gets its vote, as parameters of the request. */
+export type Beside = Readonly<Partial<Record<'replaces' | 'with', string>>>;
+
+function queryOf(beside: Beside): string {
+  const query = new URLSearchParams(beside);
+  return query.size === 0 ? '' : `?${query}`;
+}
+
 export function addNode(
   node: RunningNode,
   body: Readonly<Record<'name' | 'url' | 'kind', string>>,
+  beside: Beside = {},
 ): Promise<Admission> {
-  return node.json('POST', '/_cluster/nodes', { timeoutMs: changeMsMax, body });
+  return node.json('POST', `/_cluster/nodes${queryOf(beside)}`, { timeoutMs: changeMsMax, body });
 }
 
-export function promoteNode(node: RunningNode, name: string, replaced?: string): Promise<Admission> {
-  const query = replaced === undefined ? '' : `?replaces=${encodeURIComponent(replaced)}`;
-  const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote${query}`;
+export function promoteNode(node: RunningNode, name: string, beside: Beside): Promise<Admission> {
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote${queryOf(beside)}`;
   return node.json('POST', path, { timeoutMs: changeMsMax });
 }
 
@@ -82,7 +90,9 @@ export async function replaceNode(
   if (kind === undefined) await addNode(node, { name: by, url, kind: 'learner' });
   progress.print(`${by} belongs to the cluster`);
   const promoted =
-    kind === 'voter' ? undefined : await patiently(() => promoteNode(node, by, name), passing());
+    kind === 'voter'
+      ? undefined
+      : await patiently(() => promoteNode(node, by, { replaces: name }), passing());
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
   return removeNode(node, { name, waits: true, isForced: false });

@@ -4,6 +4,7 @@ import { OptionsError } from '../config.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
 import {
   addNode,
+  type Beside,
   plannedRemoval,
   promoteNode,
   type Removal,
@@ -31,10 +32,17 @@ const closing = `  export TERCET_ADMIN=anna:secret
   tercet node remove n1 --url http://10.0.0.2:5984
   tercet node replace n2 n5=http://10.0.0.5:5984 --url http://10.0.0.4:5984`;
 
+const promoteFlags = {
+  with: {
+    value: 'NAME',
+    help: 'With promote or add --witness: this learner gets its vote at the same moment, so that one voter becomes three.',
+  },
+  ...nodeFlags,
+} as const satisfies FlagTable;
 const addFlags = {
   learner: { help: 'With add: a learner, which is the default.' },
   witness: { help: 'With add: a voter that keeps the order of writes and no documents, and never leads.' },
-  ...nodeFlags,
+  ...promoteFlags,
 } as const satisfies FlagTable;
 const listFlags = {
   ...nodeFlags,
@@ -51,7 +59,7 @@ const removeFlags = {
 const allFlags = { ...addFlags, ...removeFlags, ...listFlags } as const satisfies FlagTable;
 
 const usage =
-  'tercet node list | add NAME=URL [--learner|--witness] | promote NAME | remove NAME [--dry-run] [--no-wait|--force] | replace OLD NEW=URL [flags]';
+  'tercet node list | add NAME=URL [--learner|--witness] | promote NAME [--with NAME] | remove NAME [--dry-run] [--no-wait|--force] | replace OLD NEW=URL [flags]';
 const listMsMax = 5_000;
 
 type Values = ReadonlyMap<string, readonly string[]>;
@@ -134,16 +142,21 @@ async function add(argv: readonly string[]): Promise<string> {
     throw new OptionsError('A node is either a learner or a witness: keep one of --learner and --witness.');
   }
   const kind = values.has('witness') ? 'witness' : 'learner';
-  const added = await addNode(asked(values), { name, url, kind });
+  const added = await addNode(asked(values), { name, url, kind }, partnerIn(values));
   const next =
     kind === 'learner' ? `; once it has caught up, make it a voter with: tercet node promote ${name}` : '';
   return withWarning(`${added.name} is a ${added.kind} at ${added.url ?? url}${next}\n`, added.warning);
 }
 
 async function promote(argv: readonly string[]): Promise<string> {
-  const { name, values } = readName(nodeFlags, argv);
-  const promoted = await promoteNode(asked(values), name);
+  const { name, values } = readName(promoteFlags, argv);
+  const promoted = await promoteNode(asked(values), name, partnerIn(values));
   return withWarning(`${promoted.name} is a ${promoted.kind}\n`, promoted.warning);
+}
+
+function partnerIn(values: Values): Beside {
+  const partner = values.get('with')?.at(-1);
+  return partner === undefined ? {} : { with: partner };
 }
 
 async function remove(argv: readonly string[]): Promise<string> {

@@ -3,7 +3,7 @@
  * do.
  *
  *   add      meet the node at its URL (streams both ways) ─► hello ─► a change of members in the log
- *   promote  a learner that has caught up becomes a voter; a silent member that it replaces loses its vote first
+ *   promote  a learner that has caught up becomes a voter; a silent member loses its vote first, or the cluster would need the new one
  *   remove   the others forget the node, unless `--peers` names it
  *
  * HTTP brings each request to the leader. So the leader itself has reached a new node before it adds it.
@@ -42,39 +42,41 @@ export class NodeAdministration implements ClusterNodes {
     this.#context = context;
   }
 
-  async add({ name, url, kind }: NewNode): Promise<AdmittedNode> {
+  async add({ name, url, kind }: NewNode, partner?: string): Promise<AdmittedNode> {
     const peer = this.#checked({ name, url });
     const { addresses, group } = this.#context;
+    if (partner !== undefined && kind !== 'witness')
+      throw failure(
+        'bad_request',
+        'A learner gets no vote: `with` is for a witness, or for promoting a learner.',
+      );
+    if (partner !== undefined) this.#learnerNamed(partner);
+    const replaced = kind === 'witness' ? await this.#givingWay() : undefined;
     addresses.invite(peer);
     let outcome: AdmissionOutcome = 'unreachable';
     try {
       await this.#meet(peer);
-      outcome = await group().addMember({ name, kind, url: peer.url });
+      outcome = await group().addMember({ name, kind, url: peer.url }, { partner, replaced });
     } finally {
       // The membership has the address of a node that was added. If the outcome is unknown, the node may have been added.
       if (outcome !== 'committed' && outcome !== 'unknown') addresses.withdraw(name);
     }
-    if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
-    return kind === 'witness' ? this.#shownElector(name, await this.#silentElectors()) : this.#shown(name);
+    if (outcome !== 'committed')
+      throw refusal(outcome, outcome === 'lagging' ? (partner ?? name) : name, this.#members());
+    return kind === 'witness' ? this.#shownElector(name, replaced) : this.#shown(name);
   }
 
-  async promote(name: string, replaced?: string): Promise<AdmittedNode> {
-    const member = this.#memberNamed(name);
-    if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
-    if (member.kind === 'witness') {
-      throw failure(
-        'conflict',
-        `${name} is a witness, which has no documents: remove it, and add it as a learner.`,
-      );
-    }
-    const group = this.#context.group();
-    const silent = await this.#silentElectors();
-    const outcome = await group.promoteLearner(
-      member.id,
-      silent.find((each) => each === replaced),
-    );
-    if (outcome !== 'committed') throw refusal(outcome, name, this.#members());
-    return this.#shownElector(name, silent);
+  async promote(name: string, replaced?: string, partner?: string): Promise<AdmittedNode> {
+    const { id } = this.#learnerNamed(name);
+    if (partner !== undefined && this.#learnerNamed(partner).id === id)
+      throw failure('bad_request', `\`with\` has to name another learner than ${name}.`);
+    const silent = await this.#givingWay(replaced);
+    const outcome = await this.#context.group().promoteLearner(id, { partner, replaced: silent });
+    const named = outcome === 'lagging' && partner !== undefined ? `${name} or ${partner}` : name;
+    if (outcome !== 'committed') throw refusal(outcome, named, this.#members());
+    return replaced !== undefined && (silent ?? replaced) === replaced
+      ? this.#shown(name)
+      : this.#shownElector(name, silent);
   }
 
   async remove(name: string): Promise<void> {
@@ -187,6 +189,18 @@ export class NodeAdministration implements ClusterNodes {
     return member;
   }
 
+  #learnerNamed(name: string): MemberStatus {
+    const member = this.#memberNamed(name);
+    if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
+    if (member.kind === 'witness') {
+      throw failure(
+        'conflict',
+        `${name} is a witness, which has no documents: remove it, and add it as a learner.`,
+      );
+    }
+    return member;
+  }
+
   /** Asks the members, because one that stopped a moment ago still seems to be in touch. */
   async #silentElectors(): Promise<readonly string[]> {
     const members = await this.#context.group().survey();
@@ -195,14 +209,27 @@ export class NodeAdministration implements ClusterNodes {
       .map(({ name }) => name);
   }
 
-  /** Warns when silent members make the cluster need every other one. */
-  #shownElector(name: string, silent: readonly string[]): AdmittedNode {
+  /** The silent member that loses its vote before a node gets one: the one that is replaced, or any if the others would be no majority. */
+  async #givingWay(replaced?: string): Promise<string | undefined> {
+    const silent = await this.#silentElectors();
     const electors = this.#members().filter(({ kind }) => kind !== 'learner');
-    const away = electors.map((member) => member.name).filter((each) => silent.includes(each));
-    const needed = majorityOf(electors.length);
-    if (away.length === 0 || electors.length - away.length > needed) return this.#shown(name);
-    const warning = `${needed} of ${electors.length} voters are needed now, and no answer comes from ${away.join(', ')}: one more failure stops the cluster. Remove nodes that are gone for good.`;
-    return { ...this.#shown(name), warning };
+    if (replaced !== undefined && silent.includes(replaced)) return replaced;
+    return electors.length - silent.length < majorityOf(electors.length + 1) ? silent[0] : undefined;
+  }
+
+  /** @param silent the member that has lost its vote although the operator did not name it */
+  #shownElector(name: string, silent: string | undefined): AdmittedNode {
+    const members = this.#members();
+    if (silent !== undefined) {
+      const remedy = members.some((member) => member.name === silent) ? 'Promote it' : 'Add it again';
+      const warning = `${silent} does not answer and has lost its vote, so that the cluster does not depend on ${name}. ${remedy} when it is back, or remove it.`;
+      return { ...this.#shown(name), warning };
+    }
+    if (members.filter(({ kind }) => kind !== 'learner').length !== 2) return this.#shown(name);
+    return {
+      ...this.#shown(name),
+      warning: 'The cluster has two voters and needs both. Add a third one, or a witness.',
+    };
   }
 
   #shown(name: string): AdmittedNode {
@@ -245,6 +272,11 @@ function refusal(
       return failure('service_unavailable', `${name} does not answer; nothing was changed.`);
     case 'last_voter':
       return failure('precondition_failed', `${name} is the last voter: add another one first.`);
+    case 'not_alone':
+      return failure(
+        'precondition_failed',
+        'Two nodes get their votes together only beside a single voter: give one after the other.',
+      );
     case 'no_majority':
       return failure(
         'precondition_failed',

@@ -265,10 +265,13 @@ export interface AdmittedNode {
  * @throws TercetError `not_found`, `conflict`, `precondition_failed`, `service_unavailable`, ... with what to do next
  */
 export interface ClusterNodes {
-  /** Resolves once the node is a member. It may still be catching up. */
-  add(node: NewNode): Promise<AdmittedNode>;
-  /** Makes a learner that has caught up a voter. If the member that it replaces does not answer, that one becomes a learner first. */
-  promote(name: string, replaced?: string): Promise<AdmittedNode>;
+  /** Resolves once the node is a member. It may still be catching up. @param partner as for `promote`, beside a witness */
+  add(node: NewNode, partner?: string): Promise<AdmittedNode>;
+  /**
+   * Makes a learner that has caught up a voter. If the member that it replaces does not answer, that one loses its vote first.
+   * @param partner another learner, which becomes a voter in the same change
+   */
+  promote(name: string, replaced?: string, partner?: string): Promise<AdmittedNode>;
   remove(name: string): Promise<void>;
   /** Changes nothing, and runs on any node. */
   planRemoval(name: string): Promise<RemovalPlan>;

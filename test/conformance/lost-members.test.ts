@@ -1,6 +1,7 @@
 /** Nodes and whole regions are lost: what an operator is told, and what the remedies do to the others. */
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { node } from '../../src/cli/node.ts';
 import { status } from '../../src/cli/status.ts';
 import { version } from '../../src/version.ts';
 import { freePorts } from '../ports.ts';
@@ -98,16 +99,44 @@ test('a region loses its leader and falls silent; a forced leader leaves the oth
 
 test.each([
   { query: '?replaces=n3', voters: 'n1,n2,n4', warning: undefined },
-  { query: '', voters: 'n1,n2,n3,n4', warning: expect.stringContaining('3 of 4 voters are needed') },
-])('a node is promoted right after n3 has stopped: $voters vote', async ({ query, voters, warning }) => {
-  const { stop, urls } = await startCluster({ n1: undefined, n2: undefined, n3: undefined });
-  const { url } = await world.openNode('n4', { join: urls.n1 });
-  await ok(urls.n1, 'POST', '/_cluster/nodes', { name: 'n4', url });
-  await stop('n3');
-  await eventually(async () => {
-    const reply = await call(urls.n1, 'POST', `/_cluster/nodes/n4/promote${query}`);
-    if (reply.status === 200) expect(reply.body.warning).toEqual(warning);
-    return reply.status === 200;
-  }, 'n4 is promoted');
-  await eventually(async () => votersIn(await clusterAt(urls.n1)) === voters, `${voters} vote`);
+  {
+    query: '',
+    voters: 'n1,n2,n4',
+    warning: expect.stringContaining('n3 does not answer and has lost its vote'),
+  },
+])(
+  'a node is promoted right after n3 has stopped, with the query $query',
+  async ({ query, voters, warning }) => {
+    const { stop, urls } = await startCluster({ n1: undefined, n2: undefined, n3: undefined });
+    const { url } = await world.openNode('n4', { join: urls.n1 });
+    await ok(urls.n1, 'POST', '/_cluster/nodes', { name: 'n4', url });
+    await stop('n3');
+    await eventually(async () => {
+      const reply = await call(urls.n1, 'POST', `/_cluster/nodes/n4/promote${query}`);
+      if (reply.status === 200) expect(reply.body.warning).toEqual(warning);
+      return reply.status === 200;
+    }, 'n4 is promoted');
+    await eventually(async () => votersIn(await clusterAt(urls.n1)) === voters, `${voters} vote`);
+  },
+);
+
+test('one voter becomes three in one change, and a witness beside a dead one of them may fail', async () => {
+  const first = await world.openNode('n1');
+  const join = (name: string) => world.openNode(name, { join: first.url });
+  const [n2, n3, witness] = await Promise.all([join('n2'), join('n3'), join('w')]);
+  const add = (body: object) => ok(first.url, 'POST', '/_cluster/nodes', body);
+  await add({ name: 'n2', url: n2.url });
+  await add({ name: 'n3', url: n3.url });
+  await eventually(
+    async () => (await node(['promote', 'n2', '--with', 'n3', '--url', first.url])) === 0,
+    'both are promoted',
+  );
+  expect(votersIn(await clusterAt(first.url))).toBe('n1,n2,n3');
+
+  await n3.close();
+  expect((await add({ name: 'w', url: witness.url, kind: 'witness' })).warning).toContain(
+    'n3 does not answer',
+  );
+  await witness.close();
+  await ok(first.url, 'PUT', '/after');
 });

@@ -57,11 +57,16 @@ describe('simulation: three and five nodes under every fault', () => {
     }
   });
 
-  it.each(['refill', 'regrow', 'replace'])('keeps its majority through changes of members: %s', (profile) => {
-    for (const seed of [1, 2]) {
-      expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile })).toBeUndefined();
-    }
-  });
+  it.each(['refill', 'regrow', 'grow', 'replace'])(
+    'keeps its majority through changes of members: %s',
+    (profile) => {
+      for (const seed of [1, 2]) {
+        expect(
+          failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile }),
+        ).toBeUndefined();
+      }
+    },
+  );
 
   it.each([1, 2, 3, 4, 5, 6])('keeps transactions whole and in one order: seed %i', (seed) => {
     expect(

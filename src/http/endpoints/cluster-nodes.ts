@@ -68,19 +68,23 @@ export function urlOf({ node }: Services, name: string): string | undefined {
 export async function changeNodes(exchange: Exchange, cluster: ClusterServices): Promise<void> {
   const [, , name, action, ...rest] = exchange.segments;
   if (rest.length > 0 || (name !== undefined && action !== 'promote')) throw failure('not_found', 'missing');
+  const partner = exchange.query.get('with');
   if (name !== undefined) {
     await onLeader(exchange, cluster, async () => {
       const replaced = exchange.query.get('replaces');
-      const promoted = await cluster.nodes.promote(name, replaced);
+      const promoted = await cluster.nodes.promote(name, replaced, partner);
       const hasGrown = cluster.status().members.find((each) => each.name === replaced)?.kind !== 'learner';
       if (hasGrown) exchange.services.owners?.welcome(name);
+      if (partner !== undefined) exchange.services.owners?.welcome(partner);
       sendJson(exchange, 200, shownAdmission(promoted));
     });
     return;
   }
   const node = await readNewNode(exchange);
   await onLeader(exchange, cluster, async () => {
-    sendJson(exchange, 201, shownAdmission(await cluster.nodes.add(node)));
+    const added = await cluster.nodes.add(node, partner);
+    if (partner !== undefined) exchange.services.owners?.welcome(partner);
+    sendJson(exchange, 201, shownAdmission(added));
   });
 }
 

@@ -8,6 +8,7 @@ import { forcedTerm } from './forced-term.ts';
 import type { GroupHome } from './home.ts';
 import { asIndex, asTerm, type LogPosition, type MemberKind } from './raft/entry.ts';
 import type { MembershipOutcome, PromotionOutcome, TransferOutcome } from './raft/events.ts';
+import type { Vote } from './raft/membership.ts';
 import type { GroupSettings } from './settings.ts';
 
 /** A node that is to become a member. */
@@ -16,6 +17,14 @@ export interface Newcomer {
   readonly kind: 'learner' | 'witness';
   /** The URL at which the others will reach it; undefined where they know it. */
   readonly url?: string | undefined;
+}
+
+/** Other members, by name, that change when a node gets its vote. */
+export interface Beside {
+  /** A silent member that loses its vote first. Only the leader can do that. */
+  readonly replaced?: string | undefined;
+  /** A learner that becomes a voter in the same change. */
+  readonly partner?: string | undefined;
 }
 
 export type AdmissionOutcome =
@@ -97,7 +106,7 @@ export class GroupAdministration {
     return desk.force({ term: forcedTerm(facts), members });
   }
 
-  async add({ name, kind, url }: Newcomer): Promise<AdmissionOutcome> {
+  async add({ name, kind, url }: Newcomer, beside: Beside = {}): Promise<AdmissionOutcome> {
     if (this.#memberNamed(name) !== undefined) return 'already_so';
     const hello = await this.#acquainted(name);
     if (hello === undefined) return 'unreachable';
@@ -106,11 +115,10 @@ export class GroupAdministration {
     const { last = { index: 0, term: 0 } } = hello;
     const { lineage = 0 } = this.#home.status();
     if (kind === 'witness' && last.index > 0 && last.term < lineage) return 'outdated_witness';
-    return this.#caller.changeMembers({
-      kind: kind === 'learner' ? 'add_learner' : 'add_witness',
-      node: hello.id,
-      ...(url !== undefined && { url }),
-    });
+    const newcomer = { node: hello.id, ...(url !== undefined && { url }) };
+    return kind === 'learner'
+      ? this.#caller.changeMembers({ kind: 'add_learner', ...newcomer })
+      : this.#giveVote({ kind: 'add_witness', ...newcomer }, beside);
   }
 
   /**
@@ -140,15 +148,22 @@ export class GroupAdministration {
     );
   }
 
-  async promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome> {
+  async promoteLearner(name: string, beside: Beside = {}): Promise<MembershipOutcome> {
     const node = this.#memberNamed(name);
-    if (node === undefined) return 'no_such_member';
-    const old = replaced === undefined ? undefined : this.#memberNamed(replaced);
-    if (old !== undefined) {
-      const outcome = await this.#home.desk.change({ kind: 'demote', node: old, successor: node });
-      if (outcome !== 'committed' && outcome !== 'already_so') return outcome;
+    return node === undefined ? 'no_such_member' : this.#giveVote({ kind: 'promote_learner', node }, beside);
+  }
+
+  async #giveVote(vote: Vote, beside: Beside): Promise<MembershipOutcome> {
+    if (beside.partner !== undefined) {
+      const partner = this.#memberNamed(beside.partner);
+      return partner === undefined ? 'no_such_member' : this.#caller.changeMembers({ ...vote, partner });
     }
-    return this.#caller.changeMembers({ kind: 'promote_learner', node });
+    const old = beside.replaced === undefined ? undefined : this.#memberNamed(beside.replaced);
+    if (old === undefined) return this.#caller.changeMembers(vote);
+    const outcome = await this.#home.desk.change({ kind: 'demote', node: old, successor: vote.node });
+    if (outcome !== 'committed' && outcome !== 'already_so') return outcome;
+    // The learner had caught up, and lacks only this change.
+    return this.#caller.changeMembers(vote, 'lagging');
   }
 
   async remove(name: string): Promise<MembershipOutcome> {

@@ -14,7 +14,8 @@ import {
   type Joining,
 } from './calls.ts';
 import type { GroupHome } from './home.ts';
-import { nextJoiningStep } from './joining.ts';
+import { type Arrivals, nextJoiningStep } from './joining.ts';
+import { nameOf } from './node-id.ts';
 import type { MembershipOutcome } from './raft/events.ts';
 import { lastPosition } from './raft/log.ts';
 import type { MembershipChange } from './raft/membership.ts';
@@ -34,6 +35,9 @@ const passing: readonly MembershipOutcome[] = [
 export class GroupCaller {
   readonly #home: GroupHome;
   readonly #names: readonly string[];
+  readonly #asked = new Map<string, Joining>();
+  /** Since when a node that has caught up waits for its vote, by the monotonic clock. */
+  #waitingSince: number | undefined;
   #mayGreet = true;
 
   constructor(home: GroupHome) {
@@ -71,13 +75,14 @@ export class GroupCaller {
   }
 
   /** Asks again for a moment while a new leader begins its term, or another change is still under way. */
-  async changeMembers(change: MembershipChange): Promise<MembershipOutcome> {
+  async changeMembers(change: MembershipChange, alsoPassing?: MembershipOutcome): Promise<MembershipOutcome> {
     const { options, settings } = this.#home;
     const deadline = options.clock.monotonic() + patienceMsMax;
     for (;;) {
       const answer = await this.askLeader({ op: 'change', change });
       const outcome = answer?.kind === 'change' ? answer.outcome : 'not_leader';
-      if (!passing.includes(outcome) || options.clock.monotonic() >= deadline) return outcome;
+      const mayPass = passing.includes(outcome) || outcome === alsoPassing;
+      if (!mayPass || options.clock.monotonic() >= deadline) return outcome;
       await pause(options.clock, settings.retryMs);
     }
   }
@@ -127,12 +132,27 @@ export class GroupCaller {
 
   async #join(joining: Joining): Promise<CallAnswer> {
     const { replica, desk, options } = this.#home;
-    // A node that may not found a group was given no names by an operator. It has only learned which nodes there are, and not
-    // what they are to be.
-    const isPeer =
-      options.isExpected ?? ((name: string) => options.mayFound !== false && options.peers.includes(name));
-    const step = replica === undefined ? 'not_leader' : nextJoiningStep(replica.raft, joining, isPeer);
+    this.#asked.set(nameOf(joining.id), joining);
+    const step =
+      replica === undefined ? 'not_leader' : nextJoiningStep(replica.raft, joining, this.#arrivals());
+    if (step === 'no_majority') this.#waitingSince ??= options.clock.monotonic();
+    else if (typeof step === 'object' || step === 'not_leader') this.#waitingSince = undefined;
     if (step === 'not_leader') return { kind: 'elsewhere' };
     return { kind: 'change', outcome: typeof step === 'string' ? step : await desk.change(step) };
+  }
+
+  #arrivals(): Arrivals {
+    const { arriving, clock, isExpected, mayFound, peers } = this.#home.options;
+    // A node that may not found a group was given no names by an operator. It has only learned which nodes there are, and not
+    // what they are to be.
+    const named = mayFound === false ? [] : peers;
+    const waitedMs = this.#waitingSince === undefined ? 0 : clock.monotonic() - this.#waitingSince;
+    const awaitsAbsent = arriving === undefined && waitedMs < this.#home.settings.absentThirdMsMax;
+    return {
+      isExpected: isExpected ?? ((name) => named.includes(name)),
+      asked: this.#asked,
+      announced: arriving?.() ?? (awaitsAbsent ? named : []),
+      awaitsAbsent,
+    };
   }
 }

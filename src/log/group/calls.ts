@@ -84,7 +84,8 @@ function isPosition(value: unknown): value is LogPosition {
 }
 
 function isChange(value: unknown): value is MembershipChange {
-  const { kind, node, url } = (value ?? {}) as Partial<Record<string, unknown>>;
+  const { kind, node, partner, url } = (value ?? {}) as Partial<Record<string, unknown>>;
+  if (partner !== undefined && !isNodeId(partner)) return false;
   return changeKinds.includes(kind) && isNodeId(node) && (kind === 'move' ? isPeerUrl(url) : isMaybeUrl(url));
 }
 

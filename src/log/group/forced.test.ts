@@ -6,6 +6,7 @@ import {
   createDisk,
   leaderOf,
   restart,
+  startMember,
   startMembers,
   type TestMember,
   untilApplied,
@@ -86,7 +87,16 @@ it('a learner goes on alone where no voter is left, with all that it has', async
 });
 
 it('whom a forced leader went on without is forced in turn, where that one is gone for good before it took anybody in', async () => {
-  const members = await startMembers('n1', 'n2', 'n3');
+  const names = ['n1', 'n2', 'n3'];
+  const members = await Promise.all(
+    names.map((name) =>
+      startMember({
+        name,
+        peers: names.filter((other) => other !== name),
+        settings: { absentThirdMsMax: 50 },
+      }),
+    ),
+  );
   await write(await leaderOf(members), 'a');
   await untilApplied(members, ['a']);
   const [first, second, third] = members as [TestMember, TestMember, TestMember];

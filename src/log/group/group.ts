@@ -23,6 +23,7 @@ import type { Clock, Random } from '../../runtime/ports.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import {
   type AdmissionOutcome,
+  type Beside,
   GroupAdministration,
   type Newcomer,
   type SurveyedMember,
@@ -180,9 +181,8 @@ export interface Group {
   /** Asks every member, within a second or so. */
   survey(): Promise<readonly SurveyedMember[]>;
   /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
-  addMember(newcomer: Newcomer): Promise<AdmissionOutcome>;
-  /** @param replaced another member, which becomes a learner first. Only the leader can do that. */
-  promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome>;
+  addMember(newcomer: Newcomer, beside?: Beside): Promise<AdmissionOutcome>;
+  promoteLearner(name: string, beside?: Beside): Promise<MembershipOutcome>;
   /**
    * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
    * misses it.
@@ -240,6 +240,8 @@ export interface GroupOptions {
   readonly hasState?: boolean;
   /** Whether the group takes in this node when it asks. Default: the peers, unless this node may not found a group. */
   readonly isExpected?: (name: string) => boolean;
+  /** The nodes for which a second voter waits (joining.ts). Default: the peers, and members that are expected back. */
+  readonly arriving?: () => readonly string[];
   /** Its handlers call {@link Group.receive} and {@link Group.serve}. */
   readonly transport: Pick<PeerTransport, 'send' | 'request'>;
   /**
@@ -362,12 +364,12 @@ class NodeGroup implements Group {
     return this.#administration.survey();
   }
 
-  addMember(newcomer: Newcomer): Promise<AdmissionOutcome> {
-    return this.#administration.add(newcomer);
+  addMember(newcomer: Newcomer, beside?: Beside): Promise<AdmissionOutcome> {
+    return this.#administration.add(newcomer, beside);
   }
 
-  promoteLearner(name: string, replaced?: string): Promise<MembershipOutcome> {
-    return this.#administration.promoteLearner(name, replaced);
+  promoteLearner(name: string, beside?: Beside): Promise<MembershipOutcome> {
+    return this.#administration.promoteLearner(name, beside);
   }
 
   removeMember(name: string): Promise<MembershipOutcome> {

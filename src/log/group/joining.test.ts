@@ -1,6 +1,10 @@
-import { describe, expect, it } from 'vitest';
-import { type JoiningStep, nextJoiningStep } from './joining.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { Joining } from './calls.ts';
+import { type Arrivals, type JoiningStep, nextJoiningStep } from './joining.ts';
+import { nameOf } from './node-id.ts';
+import { asTerm } from './raft/entry.ts';
 import { membershipOf } from './raft/log-changes.ts';
+import { electors } from './raft/membership.ts';
 import {
   crash,
   give,
@@ -21,14 +25,29 @@ const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];
 /** Long enough for a leader without a majority to step down, and for an election. */
 const longTicks = 60;
 
+const requests = new Map<string, Joining>();
+const arrivals: Arrivals = {
+  isExpected: (name) => name !== 'n3',
+  asked: requests,
+  announced: [],
+  awaitsAbsent: true,
+};
+beforeEach(() => requests.clear());
+
 /** Starts the node if it does not run, lets it ask n1 so many times, and returns the last answer. All but n3 are peers. */
-function ask(group: TestGroup, node: string, times: number): JoiningStep | undefined {
+function ask(
+  group: TestGroup,
+  node: string,
+  times: number,
+  facts: Partial<Arrivals> = {},
+): JoiningStep | undefined {
   const id = nodeId(node);
   if (!group.replicas.has(id)) join(group, id);
   const asked = replicaOf(group, n1);
+  requests.set(nameOf(id), { id });
   let step: JoiningStep | undefined;
   for (let done = 0; done < times; done += 1) {
-    step = nextJoiningStep(asked.raft, { id }, (name) => name !== 'n3');
+    step = nextJoiningStep(asked.raft, { id }, { ...arrivals, ...facts });
     if (typeof step === 'object')
       give(group, asked, { kind: 'change_membership', id: nextId(), change: step });
     settle(group);
@@ -50,7 +69,7 @@ function known(group: TestGroup): readonly string[] {
 it('a node that leads on its new disk has its old one removed', () => {
   const before = disk('n1', 2);
   const { raft } = replicaOf(groupLedBy([n1, before, n2]), n1);
-  expect(nextJoiningStep(raft, { id: n1 }, () => true)).toEqual({ kind: 'remove', node: before });
+  expect(nextJoiningStep(raft, { id: n1 }, arrivals)).toEqual({ kind: 'remove', node: before });
 });
 
 describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after the other', (kind) => {
@@ -76,6 +95,57 @@ it('a new node gets no vote while a silent voter would make the group depend on 
   expect(known(group)).toContain(`${n4} voter`);
 });
 
+describe.each(['voter', 'witness'])('a forced leader that has left a voter and a %s behind', (kind) => {
+  const [second, third] = [disk('n2', 2), disk('n3', 2)];
+
+  function forced(): TestGroup {
+    const group = groupLedBy([n1, n2, `${n3}:${kind}`]);
+    for (const id of [n2, n3]) lose(group, id);
+    give(group, replicaOf(group, n1), {
+      kind: 'force',
+      id: nextId(),
+      term: asTerm(100),
+      members: [{ id: n1, kind: 'voter' }],
+    });
+    settle(group);
+    return group;
+  }
+
+  it.each([second, third])('goes on when %s returns first and stops again', (first) => {
+    const group = forced();
+    expect(ask(group, first, 5)).toBe('no_majority');
+    lose(group, first);
+    expect(leaderOf(group)?.id).toBe(n1);
+  });
+
+  it('gives both their votes in one change', () => {
+    const group = forced();
+    for (const id of [second, third, second]) ask(group, id, 4);
+    expect(known(group)).toEqual([`${n1} voter`, `${second} voter`, `${third} ${kind}`]);
+    const sizes = replicaOf(group, n1).raft.memberships.map(({ membership }) => electors(membership).length);
+    expect(sizes).not.toContain(2);
+  });
+
+  it('goes on with two once the third one is removed, although its peers name it', () => {
+    const group = forced();
+    give(group, replicaOf(group, n1), {
+      kind: 'change_membership',
+      id: nextId(),
+      change: { kind: 'remove', node: n3 },
+    });
+    ask(group, second, 5, { announced: ['n2', 'n3'] });
+    expect(known(group)).toEqual([`${n1} voter`, `${second} voter`]);
+  });
+});
+
+it('the second node of a region waits for a third one only while that answers', () => {
+  const group = groupLedBy([n1]);
+  ask(group, n4, 1);
+  lose(group, n4);
+  expect(ask(group, n2, 3, { awaitsAbsent: false, announced: ['n2', 'n4'] })).toBe('no_majority');
+  expect(ask(group, n2, 3, { awaitsAbsent: false, announced: ['n2'] })).toBe('already_so');
+});
+
 describe('a group that has grown from one voter to two', () => {
   const again = disk('n2', 2);
 
@@ -91,7 +161,7 @@ describe('a group that has grown from one voter to two', () => {
 
   it('goes on when the second one loses its disk before the third one votes', () => {
     const group = grown(1);
-    expect(ask(group, again, 5)).toBe('already_so');
+    expect(ask(group, again, 5, { awaitsAbsent: false })).toBe('already_so');
     expect(known(group)).toEqual([`${n1} voter`, `${n4} learner`, `${again} voter`]);
   });
 

@@ -8,8 +8,9 @@
  *
  * 1. The old disk stops counting before the new one counts. With both, a group of three would need three of four votes.
  * 2. A node gets no vote while the other members that answer would be no majority without it.
- * 3. The second voter of a group is always needed. If its disk is lost before the third node votes, the first voter takes that
- *    vote back (raft/reconfigure.ts).
+ * 3. A group of two needs both. So the second node waits while a third one is on its way, and both get their votes in one change.
+ * 4. A second voter that did not wait may lose its disk before a third node votes. The first voter then takes that vote back
+ *    (raft/reconfigure.ts).
  *
  * The node becomes the kind of member that it was with its old disk. The membership remembers that kind, and the node's address,
  * with the disk that was left behind.
@@ -22,11 +23,11 @@ import { majorityOf } from '../../replication/quorum.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import type { Joining } from './calls.ts';
 import { nameOf } from './node-id.ts';
-import type { Member, Membership } from './raft/entry.ts';
+import type { Member, MemberKind, Membership } from './raft/entry.ts';
 import type { MembershipOutcome } from './raft/events.ts';
 import { isMembershipCommitted, membershipOf } from './raft/log-changes.ts';
-import { electors, type MembershipChange, memberOf } from './raft/membership.ts';
-import { isCaughtUp, isFollowing, mayTakeVoteBack } from './raft/reconfigure.ts';
+import { electors, type MembershipChange, memberOf, type Vote } from './raft/membership.ts';
+import { isCaughtUp, isFollowing, isInTouch, mayTakeVoteBack } from './raft/reconfigure.ts';
 import type { LeaderRole, Raft } from './raft/state.ts';
 
 export type JoiningStep =
@@ -36,11 +37,20 @@ export type JoiningStep =
       'already_so' | 'change_in_progress' | 'lagging' | 'no_majority' | 'not_leader' | 'no_such_member'
     >;
 
-export function nextJoiningStep(
-  raft: Raft,
-  { id, url, was }: Joining,
-  isPeer: (name: string) => boolean,
-): JoiningStep {
+/** What a node knows of others that want to be taken in. */
+export interface Arrivals {
+  /** Whether a node without an old disk becomes a voter. */
+  readonly isExpected: (name: string) => boolean;
+  /** The latest request of each node that has asked, by its name. */
+  readonly asked: ReadonlyMap<string, Joining>;
+  /** The names of nodes that are to be voters, and may not have asked yet. */
+  readonly announced: readonly string[];
+  /** Whether a second voter also waits for nodes of the membership that do not answer. */
+  readonly awaitsAbsent: boolean;
+}
+
+export function nextJoiningStep(raft: Raft, joining: Joining, arrivals: Arrivals): JoiningStep {
+  const { id, url } = joining;
   const { role } = raft;
   const membership = membershipOf(raft);
   if (membership === undefined) return 'not_leader';
@@ -49,7 +59,7 @@ export function nextJoiningStep(
 
   const { before, unfilled } = oldDisks(membership, id);
   if (unfilled !== undefined && keepsName(membership, unfilled)) return { kind: 'remove', node: unfilled.id };
-  const aim = before?.kind ?? was ?? (isPeer(nameOf(id)) ? 'voter' : undefined);
+  const aim = aimOf(membership, joining, arrivals);
   const member = memberOf(membership, id);
   const newcomer = { node: id, ...(url !== undefined && { url }) };
   if (member === undefined) {
@@ -65,10 +75,54 @@ export function nextJoiningStep(
   const counting = countingOldDisk(membership, id);
   if (counting !== undefined) return { kind: 'leave_behind', node: counting.id };
   if (wouldNeedNewcomer(raft, role, membership)) return 'no_majority';
-  return member === undefined ? { kind: 'add_witness', ...newcomer } : { kind: 'promote_learner', node: id };
+  const vote: Vote =
+    member === undefined ? { kind: 'add_witness', ...newcomer } : { kind: 'promote_learner', node: id };
+  if (electors(membership).length > 1) return vote;
+
+  // Rule 3.
+  const coming = votersToBe(membership, arrivals).filter(
+    (other) => other !== id && isInTouch(raft, role, other),
+  );
+  const partner = coming.find((other) => isCaughtUp(raft, role, other));
+  if (partner !== undefined) return { ...vote, partner };
+  return coming.length > 0 || expectsThird(membership, vote, arrivals) ? 'no_majority' : vote;
 }
 
-/** Rule 3. A group that is meant to have two voters promises two disks, so only an operator lets it go on with one. */
+/** The kind of member that the node is to become. Undefined: the group does not expect it. */
+function aimOf(
+  membership: Membership,
+  { id, was }: Joining,
+  { isExpected }: Arrivals,
+): MemberKind | undefined {
+  return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nameOf(id)) ? 'voter' : undefined);
+}
+
+/** The learners that have asked for a vote. */
+function votersToBe(membership: Membership, arrivals: Arrivals): readonly NodeId[] {
+  return [...arrivals.asked.values()]
+    .filter(
+      (each) =>
+        memberOf(membership, each.id)?.kind === 'learner' && aimOf(membership, each, arrivals) === 'voter',
+    )
+    .map(({ id }) => id);
+}
+
+/** Whether another node could get its vote together with this one. Two witnesses cannot, because one of a pair is a learner first. */
+function expectsThird(membership: Membership, vote: Vote, arrivals: Arrivals): boolean {
+  const { leftBehind = [], lineage } = membership;
+  const missing = leftBehind.filter(
+    ({ kind }) => kind === 'voter' || (kind === 'witness' && vote.kind !== 'add_witness'),
+  );
+  const known = arrivals.awaitsAbsent
+    ? [...missing.map(({ id }) => id), ...votersToBe(membership, arrivals)]
+    : [];
+  // A forced membership names all nodes that it expects back, and an operator can remove them from it.
+  const announced = lineage === 0 ? arrivals.announced : [];
+  const two = [vote.node, ...electors(membership).map(({ id }) => id)].map(nameOf);
+  return [...announced, ...known.map(nameOf)].some((name) => !two.includes(name));
+}
+
+/** Rule 4. A group that is meant to have two voters promises two disks, so only an operator lets it go on with one. */
 function stepWithoutLeader(raft: Raft, membership: Membership, id: NodeId): JoiningStep {
   const lost = countingOldDisk(membership, id);
   const isGrowing = new Set(knownTo(membership).map((member) => nameOf(member.id))).size > 2;

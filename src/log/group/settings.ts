@@ -16,6 +16,8 @@ export interface GroupSettings {
   readonly handOverMsMax: number;
   /** How long a new member has to say who it is. */
   readonly acquaintanceMsMax: number;
+  /** How long a second voter waits for a third node that does not answer. Writes have one disk meanwhile. */
+  readonly absentThirdMsMax: number;
   /** The pause between two attempts to found a group, to join one, or to come back after a failed disk. */
   readonly retryMs: number;
   /** A node without a leader asks this often whether it is still a member. It waits as long before the first question. */
@@ -44,6 +46,7 @@ export const groupDefaults: GroupSettings = {
   },
   readMsMax: leaderWaitMs,
   handOverMsMax: 5_000,
+  absentThirdMsMax: 300_000,
   acquaintanceMsMax: 5_000,
   retryMs: 200,
   askRemovalMs: 2_000,

@@ -20,6 +20,7 @@ export const quick: GroupSettings = {
   raft: { ...raftDefaults, electionTicksMin: 15, electionTicksMax: 30 },
   readMsMax: 4_000,
   handOverMsMax: 1_000,
+  absentThirdMsMax: 300_000,
   acquaintanceMsMax: 2_000,
   retryMs: 20,
   askRemovalMs: 100,

@@ -139,6 +139,8 @@ export class GroupUpkeep {
     const joining = { id, url: options.urlOf?.(options.self), was };
     const answer = await this.#caller.askLeader({ op: 'join', joining });
     const outcome = answer?.kind === 'change' ? answer.outcome : undefined;
+    if (outcome === 'no_majority')
+      this.#report('this node gets its vote once the group can do without it: another node is missing');
     // A learner that is to stay a learner has arrived.
     const hasArrived = outcome === 'already_so';
     // The node was taken in, and removed again before it asked for the next step.

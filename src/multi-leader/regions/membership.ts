@@ -22,6 +22,8 @@ interface Surroundings extends Pick<GroupOptions, 'askMembership'> {
   readonly replicated: ReplicatedLog;
   /** Whether the node stands in the region, so that the group takes it in. */
   readonly isExpected: (node: string) => boolean;
+  /** The nodes of the region that answer. A second voter waits for no other, because writes have one disk meanwhile. */
+  readonly arriving: () => readonly string[];
   /** Resolves once the cluster's log is applied here through this index. */
   readonly clusterApplied: (index: number) => Promise<void>;
   /** Called when another node leads, when the members change, and when a state was fetched. */
@@ -43,7 +45,7 @@ export async function openMembership(
   { clock, databases, self, store }: LogContext,
   { catalog, group: cluster }: ClusterParts,
   record: RegionRecord,
-  { askMembership, clusterApplied, isExpected, onChange, replicated }: Surroundings,
+  { arriving, askMembership, clusterApplied, isExpected, onChange, replicated }: Surroundings,
 ): Promise<Membership> {
   const applied = appliedLog(store, () => repairBegun(clock));
   const group = await replicated.open({
@@ -52,6 +54,7 @@ export async function openMembership(
     mayFound: record.through.length === 0,
     hasState: true,
     isExpected,
+    arriving,
     askMembership,
     stateMachine: new RegionContent({ store, databases, catalog, log: applied, clusterApplied }),
     // No write is acknowledged before a majority has it.

@@ -490,8 +490,13 @@ export class Region implements RegionServices {
   }
 
   async #enter(record: RegionRecord): Promise<void> {
+    const isExpected = (node: string) => this.others().get(node)?.region === record.name;
     this.#membership = await openMembership(this.#context, this.#open, record, {
-      isExpected: (node) => this.others().get(node)?.region === record.name,
+      isExpected,
+      arriving: () =>
+        [...this.others().keys()].filter(
+          (node) => isExpected(node) && this.isPresent(node) && this.#isMember(node),
+        ),
       askMembership: async (node) => this.#standings.membershipAt(node),
       clusterApplied: (index) => this.#clusterApplied(index),
       replicated: this.#replicated,

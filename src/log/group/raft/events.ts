@@ -90,6 +90,8 @@ export type MembershipOutcome =
   | 'no_such_member'
   | 'lagging'
   | 'last_voter'
+  /** Two members get their votes together only in a group with one elector. */
+  | 'not_alone'
   /** Too few members of the new membership are in touch: the group could not go on. */
   | 'no_majority'
   /** Leadership was lost. The change may or may not be committed. */

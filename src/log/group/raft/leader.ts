@@ -23,7 +23,7 @@ import { electors, memberOf } from './membership.ts';
 import { notify } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import { createLeaderReads, needsRound, settleReads } from './reads.ts';
-import { settleChange } from './reconfigure.ts';
+import { awaitsOwnDisk, settleChange } from './reconfigure.ts';
 import { greetLeftBehind, sendAppends, sendHeartbeats, syncProgress } from './replicate.ts';
 import { becomeFollower, changeRole, commitThrough, isDiskSilent } from './roles.ts';
 import type { LeaderRole, Raft } from './state.ts';
@@ -106,7 +106,8 @@ function electorValues(
 
 /** Does everything that follows from the recorded facts. */
 export function evaluateLeader(raft: Raft, role: LeaderRole): void {
-  advanceCommit(raft, role);
+  const isHeld = awaitsOwnDisk(raft, role);
+  if (!isHeld) advanceCommit(raft, role);
   settleAcks(raft, role);
   settleChange(raft, role);
   const settle = () => {
@@ -120,7 +121,7 @@ export function evaluateLeader(raft: Raft, role: LeaderRole): void {
     settle();
   }
   advanceTransfer(raft, role);
-  sendAppends(raft, role);
+  if (!isHeld) sendAppends(raft, role);
   if (isRemoved(raft)) becomeFollower(raft, raft.term, undefined);
 }
 

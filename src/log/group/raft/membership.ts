@@ -9,20 +9,28 @@
  * changes made in different terms then meet without a common majority. Hence a leader proposes no change before it has
  * committed an entry of its own term (Ongaro, "bug in single-server membership changes", raft-dev, 2015).
  *
+ * A leader that is the only elector may add two at once. It is the one majority of the old membership, so that membership is over
+ * as soon as the leader's disk has the new one. Until then the leader sends and commits no entry (reconfigure.ts).
+ *
  * Left out: joint consensus (thesis §4.3). Replacing a member takes two changes.
  */
 
 import type { NodeId } from '../../../replication/strategy.ts';
 import type { LogIndex, Member, MemberKind, Membership, Term } from './entry.ts';
 
+interface Paired {
+  /** A learner that becomes a voter in the same change, so that a group grows from one elector to three. */
+  readonly partner?: NodeId | undefined;
+}
+
 export type MembershipChange =
   /** Takes a node in as a learner; it gets everything and counts for nothing. */
   | { readonly kind: 'add_learner'; readonly node: NodeId; readonly url?: string }
   /** Takes a node in as a witness. */
-  | { readonly kind: 'add_witness'; readonly node: NodeId; readonly url?: string }
+  | (Paired & { readonly kind: 'add_witness'; readonly node: NodeId; readonly url?: string })
   /** A learner that has caught up becomes a voter. */
-  | { readonly kind: 'promote_learner'; readonly node: NodeId }
-  /** A member gives up its vote and becomes a learner, once the learner that is to replace it has caught up. */
+  | (Paired & { readonly kind: 'promote_learner'; readonly node: NodeId })
+  /** A voter becomes a learner, or a witness is left behind, once the node that is to replace it has caught up. */
   | { readonly kind: 'demote'; readonly node: NodeId; readonly successor: NodeId }
   /** A member whose disk is lost stops being one. Its node is expected back with another disk. */
   | { readonly kind: 'leave_behind'; readonly node: NodeId }
@@ -31,14 +39,29 @@ export type MembershipChange =
   /** Removes a member, or one that was left behind and is not expected back any more. */
   | { readonly kind: 'remove'; readonly node: NodeId };
 
+/** A change that gives a node its vote. */
+export type Vote = Extract<MembershipChange, { kind: 'add_witness' | 'promote_learner' }>;
+
 /** The membership after a change, or the reason why there is none. */
 export type ChangeResult =
   | { readonly kind: 'changed'; readonly membership: Membership }
   | { readonly kind: 'already_so' }
   | { readonly kind: 'no_such_member' }
+  | { readonly kind: 'not_alone' }
   | { readonly kind: 'last_voter' };
 
 export function changed(membership: Membership, change: MembershipChange): ChangeResult {
+  const result = changedByOne(membership, change);
+  const partner = partnerIn(change);
+  if (partner === undefined || result.kind !== 'changed') return result;
+  return electors(membership).length === 1 ? promoted(result.membership, partner) : { kind: 'not_alone' };
+}
+
+export function partnerIn(change: MembershipChange): NodeId | undefined {
+  return 'partner' in change ? change.partner : undefined;
+}
+
+function changedByOne(membership: Membership, change: MembershipChange): ChangeResult {
   switch (change.kind) {
     case 'add_learner':
       return added(membership, change, 'learner');
@@ -78,6 +101,8 @@ function demoted(membership: Membership, node: NodeId): ChangeResult {
   const member = memberOf(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
   if (member.kind === 'learner') return { kind: 'already_so' };
+  // As a learner, a witness that returns would get all documents.
+  if (member.kind === 'witness') return leftBehindBy(membership, node);
   return withMembers(membership, replaced(membership, { ...member, kind: 'learner' }));
 }
 

@@ -38,6 +38,18 @@ it('a learner that never answered does not become a voter, however short the log
   expect(outcomeOf(group, { kind: 'promote_learner', node: n4 })).toBe('committed');
 });
 
+it('two learners get their votes together only beside a single voter', () => {
+  const pair = { kind: 'promote_learner', node: nodeId('n3'), partner: n4 } as const;
+  expect(outcomeOf(groupLedBy(['n1', 'n2', 'n3:learner', 'n4:learner']), pair)).toBe('not_alone');
+  expect(outcomeOf(groupLedBy(['n1', 'n3:learner', 'n4:learner']), pair)).toBe('committed');
+});
+
+it('a witness that gives up its vote does not become a learner, which would get the documents', () => {
+  const group = groupLedBy(['n1', 'n2', 'n3:witness', 'n4:learner']);
+  outcomeOf(group, { kind: 'demote', node: nodeId('n3'), successor: n4 });
+  expect(membershipOf(replicaOf(group, 'n1').raft)?.leftBehind).toEqual([{ id: 'n3', kind: 'witness' }]);
+});
+
 it('a change that would leave too few in touch is refused, and one that helps is not', () => {
   const group = groupLedBy(['n1', 'n2', 'n3']);
   cut(group, 'n1', 'n3');

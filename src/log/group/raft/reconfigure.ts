@@ -7,7 +7,7 @@ import type { MembershipOutcome } from './events.ts';
 import { lastIndex } from './log.ts';
 import { appendOwn, isMembershipCommitted, membershipOf } from './log-changes.ts';
 import type { MembershipChange } from './membership.ts';
-import { changed, electors, hasSay } from './membership.ts';
+import { changed, electors, hasSay, partnerIn } from './membership.ts';
 import { notify } from './outbox.ts';
 import { syncProgress } from './replicate.ts';
 import type { LeaderRole, Raft } from './state.ts';
@@ -37,8 +37,16 @@ export function changeMembership(raft: Raft, id: number, change: MembershipChang
   if (electors(membership).length === 1) raft.aloneIn = raft.term;
   if (!isNeededIn(result.membership, raft.self)) raft.aloneIn = undefined;
   const index = appendOwn(raft, { kind: 'membership', membership: result.membership });
-  role.change = { id, index };
+  role.change = { id, index, isPaired: partnerIn(change) !== undefined };
   syncProgress(raft, role);
+}
+
+/**
+ * Whether the leader has given two members their votes, and a crash could make it forget that. These two are a majority. If they
+ * knew of it, or counted for a commit, the leader could come back as the only elector and contradict them.
+ */
+export function awaitsOwnDisk({ log }: Raft, { change }: LeaderRole): boolean {
+  return change?.isPaired === true && log.persisted < change.index;
 }
 
 /** Whether every majority includes this member. */
@@ -74,6 +82,8 @@ function obstacleTo(raft: Raft, role: LeaderRole, change: MembershipChange): Mem
   if (raft.commit < role.epochIndex) return 'not_ready';
   if (role.transfer !== undefined) return 'transferring';
   if (!isMembershipCommitted(raft)) return 'change_in_progress';
+  const partner = partnerIn(change);
+  if (partner !== undefined && !isCaughtUp(raft, role, partner)) return 'lagging';
   if (change.kind !== 'promote_learner' && change.kind !== 'demote') return undefined;
   return isCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node)
     ? undefined
@@ -98,7 +108,7 @@ function hasMembership(raft: Raft, role: LeaderRole, id: NodeId): boolean {
   return match >= (raft.memberships.at(-1)?.index ?? 0);
 }
 
-function isInTouch(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+export function isInTouch(raft: Raft, role: LeaderRole, id: NodeId): boolean {
   return raft.now - (role.progress.get(id)?.heardAt ?? raft.now) < raft.options.electionTicksMin;
 }
 

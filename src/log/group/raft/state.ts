@@ -138,8 +138,8 @@ export interface LeaderRole {
   greetedAt: number;
   readonly reads: LeaderReads;
   transfer: Transfer | undefined;
-  /** A membership change under way: the client's id and the entry's index. */
-  change: { readonly id: number; readonly index: LogIndex } | undefined;
+  /** A membership change under way: the client's id, the entry's index, and whether two members get their votes. */
+  change: { readonly id: number; readonly index: LogIndex; readonly isPaired: boolean } | undefined;
 }
 
 export type Role = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole;
