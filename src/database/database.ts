@@ -779,7 +779,8 @@ export class Database {
 
 /**
  * The replicas of a region get settings by the log of the cluster, and writes by their own. With another length of histories one
- * replica would know a revision that is news to another, and they would count apart.
+ * replica would know a revision that is news to another, and they would count apart. So a write in the region's log names any other
+ * limit than the default.
  */
 function rulesOf(
   settings: ApplySettings & DatabaseSettings,

@@ -1,16 +1,46 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { limits } from '../../src/config.ts';
 import { openTestCluster } from '../../src/testing.ts';
-import { ok } from './replication-world.ts';
+import { call, eventually, ok } from './replication-world.ts';
 
-test('a `_revs_limit` that a region does not follow is answered with the reason', async () => {
-  const { close, urls } = await openTestCluster({ nodes: 2, region: 'east', logLevel: 'silent' });
-  onTestFinished(close);
-  const put = (path: string, limit?: number) => ok(urls[0]!, 'PUT', path, limit);
-  await put('/notes?strategy=multi-leader');
-  await put('/orders');
-  await expect
-    .poll(() => put('/notes/_revs_limit', 1_001), { timeout: 15_000 })
-    .toEqual({ ok: true, reason: expect.stringContaining('keeps 1000 revisions') });
-  expect(await put('/notes/_revs_limit', 1_000)).toEqual({ ok: true });
-  expect(await put('/orders/_revs_limit', 1_001)).toEqual({ ok: true });
+let cluster: Awaited<ReturnType<typeof openTestCluster>>;
+
+beforeAll(async () => {
+  cluster = await openTestCluster({ nodes: 2, region: 'east', logLevel: 'silent' });
+  await ok(cluster.urls[0]!, 'PUT', '/notes?strategy=multi-leader');
+  for (const url of cluster.urls)
+    await eventually(
+      async () => (await ok(url, 'GET', '/_cluster')).region?.nodes.length === 2,
+      'the region is whole',
+    );
+}, 30_000);
+afterAll(() => cluster.close());
+
+async function setLimit(wanted: number, set = wanted) {
+  const answer = await ok(cluster.urls[0]!, 'PUT', '/notes/_revs_limit', wanted);
+  for (const url of cluster.urls) await expect.poll(() => ok(url, 'GET', '/notes/_revs_limit')).toBe(set);
+  return answer;
+}
+
+test.each([5, 1_500])('all nodes of a region keep %i revisions, as `_revs_limit` says', async (limit) => {
+  await setLimit(limit);
+  const start = 2_000;
+  const ids = Array.from({ length: start }, (_, at) => at.toString(16).padStart(32, 'a'));
+  const docs = [{ _id: `of-${limit}`, _revisions: { start, ids } }];
+  await ok(cluster.urls[1]!, 'POST', '/notes/_bulk_docs', { new_edits: false, docs });
+  // An answer shows no more than the setting, whatever is stored.
+  await setLimit(start);
+  for (const url of cluster.urls)
+    await expect
+      .poll(async () => (await call(url, 'GET', `/notes/of-${limit}?revs=true`)).body._revisions?.ids.length)
+      .toBe(limit);
+});
+
+test('a cluster sets no higher `_revs_limit` than it can keep, and says so', async () => {
+  const most = limits.clusterRevisionsLimitMax;
+  expect(await setLimit(most)).toEqual({ ok: true });
+  expect(await setLimit(most + 1, most)).toEqual({
+    ok: true,
+    reason: expect.stringContaining(`set to ${most}`),
+  });
 });

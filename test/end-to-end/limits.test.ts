@@ -211,17 +211,25 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
 
   test('the highest limit of revisions is set, and keeps a long history', async () => {
     const database = await newDatabase(strategy);
-    const start = 50_000;
-    await ask('PUT', `${database}/_revs_limit`, limits.revisionsLimitMax);
-    // The nodes of a region keep the default number, whatever the setting says.
-    const kept = strategy === 'multi-leader' ? limits.revisionsLimitDefault : start;
+    const start = limits.clusterRevisionsLimitMax;
+    await ask('PUT', `${database}/_revs_limit`, start);
     const ids = Array.from({ length: start }, (_, at) => at.toString(16).padStart(32, '0'));
     await ask('POST', `${database}/_bulk_docs`, {
       new_edits: false,
       docs: [{ _id: 'old', _revisions: { start, ids } }],
     });
     await untilEverywhere(database, 1);
-    expect((await ask('GET', `${database}/old?revs=true`))._revisions.ids.length).toBe(kept);
+    const { rev } = await ask('PUT', `${database}/old?rev=${start}-${ids[0]}`, {});
+    for (const node of nodes) {
+      await expect
+        .poll(async () => (await ask('GET', `${database}/old`, undefined, { node }))._rev, {
+          timeout: 30_000,
+        })
+        .toBe(rev);
+      expect((await ask('GET', `${database}/old?revs=true`, undefined, { node }))._revisions.ids.length).toBe(
+        start,
+      );
+    }
   });
 
   test('the largest body with attachments arrives', async () => {
@@ -265,6 +273,21 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
 });
 
 if (isLarge)
+  test('unread answers fill almost all of their memory, and arrive whole', {
+    timeout: largeMsMax,
+  }, async () => {
+    const database = await newDatabase('single-leader');
+    const largest = documentOf(limits.documentBytesMax);
+    await ask('PUT', `${database}/largest`, largest);
+    await untilEverywhere(database, 1);
+    const answers: IncomingMessage[] = [];
+    while ((answers.length + 1) * limits.documentBytesMax < 0.95 * limits.answerMemoryBytesMax)
+      answers.push(await send('GET', `${database}/largest`));
+    for (const answer of answers)
+      expect(JSON.parse(await text(answer)).text.length).toBe(largest.text.length);
+  });
+
+if (isLarge)
   describe.concurrent('a slow client', { timeout: largeMsMax }, () => {
     const almost = 0.85;
 
@@ -292,6 +315,20 @@ if (isLarge)
       const answer = await send('GET', `${database}/largest`);
       await pause(almost * limits.answerTimeMsMax);
       expect((await text(answer)).length).toBeGreaterThan(limits.documentBytesMax);
+    });
+
+    test('gets a heartbeat on an idle feed, which stays open', async () => {
+      const database = await newDatabase('single-leader');
+      const answer = await send('GET', `${database}/_changes?feed=continuous&heartbeat=true`);
+      const parts: string[] = [];
+      answer.on('data', (part) => parts.push(String(part)));
+      await pause(almost * limits.changesHeartbeatMsDefault);
+      expect(parts).toEqual([]);
+      await once(answer, 'data');
+      expect(parts).toEqual(['\n']);
+      await ask('PUT', `${database}/news`, {});
+      await expect.poll(() => parts.join('')).toContain('"news"');
+      answer.destroy();
     });
 
     test('hears of a change at the end of a long poll', async () => {

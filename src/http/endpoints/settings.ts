@@ -56,12 +56,13 @@ export function showRevisionsLimit(exchange: Exchange, database: Database): void
 }
 
 export async function setRevisionsLimit(exchange: Exchange, database: Database): Promise<void> {
-  const limit = asLimit(await readJson(exchange), limits.revisionsLimitMax);
+  const wanted = asLimit(await readJson(exchange), limits.revisionsLimitMax);
+  const isAlone = (exchange.services.cluster?.status().members.length ?? 1) === 1;
+  const limit = isAlone ? wanted : Math.min(wanted, limits.clusterRevisionsLimitMax);
   await database.setRevisionsLimit(limit);
-  const isOfRegion = exchange.services.databases.replication(database.name).region !== undefined;
-  if (!isOfRegion || limit <= limits.revisionsLimitDefault) return sendJson(exchange, 200, { ok: true });
-  // The limit is not refused, because it counts on nodes outside of regions, and a restore has to set it.
-  const reason = `The limit is stored, but a region with several nodes keeps ${limits.revisionsLimitDefault} revisions.`;
+  if (limit === wanted) return sendJson(exchange, 200, { ok: true });
+  // The request is not refused, because programs and backups that were made for a single node have to work in a cluster.
+  const reason = `The limit is set to ${limit}, the highest one in a cluster of several nodes.`;
   sendJson(exchange, 200, { ok: true, reason });
 }
 

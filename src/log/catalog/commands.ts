@@ -82,6 +82,8 @@ export type Command =
       readonly isToldEarly?: true;
       /** The revisions count only together. Applying does not need this mark, so a node that does not know it may ignore it. */
       readonly isTransaction?: true;
+      /** The `_revs_limit` of a region's leader, unless it is the default. Replicas hear of the setting at different times. */
+      readonly revisionsLimit?: number;
     })
   | (NamedTwice & {
       readonly kind: 'local';
@@ -124,7 +126,8 @@ export function encodeCommandInTurns(command: Command): Uint8Array | Promise<Uin
 }
 
 function piecesOfCommand(command: Command): readonly Uint8Array[] {
-  const isOrdinary = command.kind === 'write' && command.isTransaction !== true;
+  const isOrdinary =
+    command.kind === 'write' && command.isTransaction !== true && command.revisionsLimit === undefined;
   return (isOrdinary ? encodeWrite(command) : undefined) ?? encodeGeneral(command);
 }
 

@@ -181,13 +181,17 @@ function unappliable(
 
 function applyCommand(turn: Turn, command: TurnCommand, { inTurn }: Database): void {
   switch (command.kind) {
-    case 'write':
+    case 'write': {
+      const { revisionsLimit } = command;
+      const settings =
+        revisionsLimit === undefined ? inTurn.settings() : { ...inTurn.settings(), revisionsLimit };
       for (const revision of command.revisions) {
         const attachments = revision.attachments.map(storedAttachment);
-        const outcome = applyReplicated(turn, { ...revision, attachments }, inTurn.settings());
+        const outcome = applyReplicated(turn, { ...revision, attachments }, settings);
         if (outcome.kind === 'failed') throw unappliable(command, outcome);
       }
       return;
+    }
     case 'local':
       putLocal(turn, inTurn, command);
       return;

@@ -80,6 +80,8 @@ export interface LoggedWritesContext {
   readonly region?: {
     /** The identity of the database, which each command names. */
     readonly identity: string;
+    /** The `_revs_limit` by which all replicas apply the next write. Undefined: the default. */
+    readonly revisionsLimit: () => number | undefined;
     /** Settings are those of the cluster, not of the region. */
     readonly changeSettings: Writes['changeSettings'];
   };
@@ -174,7 +176,10 @@ export class LoggedWrites implements Writes {
         'bad_request',
         'A majority of the region acknowledges writes to a multi-leader database: `ack=async` and `on_timeout=degrade` are for single-leader ones.',
       );
-    return { kind: 'write', database: this.#context.reference, ...this.#identity, revisions, ...isToldEarly };
+    const { reference: database, region } = this.#context;
+    const command: Command = { kind: 'write', database, ...this.#identity, revisions, ...isToldEarly };
+    const revisionsLimit = region?.revisionsLimit();
+    return revisionsLimit === undefined ? command : { ...command, revisionsLimit };
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {

@@ -36,7 +36,7 @@ export interface Membership {
   readonly since: number;
   readonly group: Group;
   /** Every request asks for it, and a status of the group would cost too much. */
-  memberCount(): number;
+  memberNames(): readonly string[];
   /** Ends the calls of `onChange`, before the log closes. */
   stopListening(): void;
 }
@@ -73,12 +73,12 @@ export async function openMembership(
       };
     },
   });
-  let memberCount = group.status().members.length;
+  let memberNames = group.status().members.map(({ name }) => name);
   const stopListening = group.onChange(({ members }) => {
-    memberCount = members.length;
+    memberNames = members.map(({ name }) => name);
     onChange();
   });
-  return { record, since: clock.monotonic(), group, memberCount: () => memberCount, stopListening };
+  return { record, since: clock.monotonic(), group, memberNames: () => memberNames, stopListening };
 }
 
 export function appliedLog(store: Store, repair?: () => Promise<void>): AppliedLog {

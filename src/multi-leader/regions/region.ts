@@ -12,6 +12,7 @@ import type { Addresses } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/departures.ts';
 import type { NodeStage } from '../../cluster/wholeness/stage.ts';
 import type { Topology } from '../../config.ts';
+import { limits } from '../../config.ts';
 import type { RouteWrites } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { Writes } from '../../database/writes.ts';
@@ -145,9 +146,23 @@ export class Region implements RegionServices {
       ack: () => catalogAck,
       forward: (edits, options) =>
         this.#replicated.forward({ name: database.name, reference, settings: catalogAck, edits }, options),
-      region: { identity, changeSettings: (change) => this.#context.changeSettings(database.name, change) },
+      region: {
+        identity,
+        revisionsLimit: () => this.#revisionsLimit(database.revisionsLimit()),
+        changeSettings: (change) => this.#context.changeSettings(database.name, change),
+      },
     });
   };
+
+  /** Nodes of earlier releases keep the default number of revisions, and all replicas of a region have to keep the same. */
+  #revisionsLimit(wanted: number): number | undefined {
+    const usual = limits.revisionsLimitDefault;
+    if (wanted === usual) return undefined;
+    // While a member has not answered yet, the longer history is the choice that loses nothing.
+    const reads = (node: string) =>
+      node === this.#context.self || (this.#standings.readsLimit(node) ?? wanted > usual);
+    return this.#membership?.memberNames().every(reads) ? wanted : undefined;
+  }
 
   status(): ClusterStatus | undefined {
     return this.#membership && shownStatus(this.#membership.group.status());
@@ -241,7 +256,7 @@ export class Region implements RegionServices {
   }
 
   get isAlone(): boolean {
-    return (this.#membership?.memberCount() ?? 0) < 2;
+    return (this.#membership?.memberNames().length ?? 0) < 2;
   }
 
   regionOf(node: string): string | undefined {

@@ -46,6 +46,7 @@ export class Standings {
   #silentSince: ReadonlyMap<string, number> = new Map();
   /** The nodes whose release refuses the marks of sessions (replication/session-marks.ts). */
   readonly #withoutMarks = new Set<string>();
+  readonly #readsLimit = new Map<string, boolean>();
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -65,6 +66,11 @@ export class Standings {
     return !this.#context
       .peers()
       .some(({ name }) => this.#withoutMarks.has(name) && this.#known.get(name)?.region === region);
+  }
+
+  /** Whether the node's release applies the `_revs_limit` that a write names. Undefined: the node has not answered yet. */
+  readsLimit(name: string): boolean | undefined {
+    return this.#readsLimit.get(name);
   }
 
   isPresent(name: string): boolean {
@@ -95,7 +101,8 @@ export class Standings {
   #serve(bytes: Uint8Array): Uint8Array {
     const { membership, own } = this.#context;
     const { op } = objectIn(bytes);
-    if (op === 'standing') return Buffer.from(JSON.stringify({ ...own(), readsMarks: true }));
+    if (op === 'standing')
+      return Buffer.from(JSON.stringify({ ...own(), readsMarks: true, readsLimit: true }));
     if (op === 'membership') return Buffer.from(JSON.stringify({ membership: membership() }));
     throw new PeerRefusal('not a question about regions');
   }
@@ -118,6 +125,7 @@ export class Standings {
         this.#known.set(name, answer instanceof PeerRequestError ? withoutRegion : standingIn(answer));
         if (answer instanceof PeerRequestError || answer.readsMarks === true) this.#withoutMarks.delete(name);
         else this.#withoutMarks.add(name);
+        this.#readsLimit.set(name, !(answer instanceof PeerRequestError) && answer.readsLimit === true);
         present.add(name);
       }),
     );
