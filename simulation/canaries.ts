@@ -190,6 +190,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     explanation: 'two nodes hear of their votes before the only voter has the change on its disk',
     canary: { core: forgetPairing },
     profile: 'grow',
+    seedFirst: 16,
     seedsMax: 20,
   },
   'side-not-fenced': {
