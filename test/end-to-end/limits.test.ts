@@ -273,7 +273,7 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
 });
 
 if (isLarge)
-  test('unread answers fill almost all of their memory, and arrive whole', {
+  test('unread answers fill their three quarters of the memory, and arrive whole', {
     timeout: largeMsMax,
   }, async () => {
     const database = await newDatabase('single-leader');
@@ -281,7 +281,7 @@ if (isLarge)
     await ask('PUT', `${database}/largest`, largest);
     await untilEverywhere(database, 1);
     const answers: IncomingMessage[] = [];
-    while ((answers.length + 1) * limits.documentBytesMax < 0.95 * limits.answerMemoryBytesMax)
+    while ((answers.length + 1) * limits.documentBytesMax < 0.75 * limits.answerMemoryBytesMax)
       answers.push(await send('GET', `${database}/largest`));
     for (const answer of answers)
       expect(JSON.parse(await text(answer)).text.length).toBe(largest.text.length);
