@@ -15,6 +15,7 @@ import {
   decodeStateVector,
   decodeUpdate,
   encodeStateAsUpdate,
+  parseUpdateMeta,
   snapshot,
 } from 'yjs';
 import { formatOnBehalfOf, parseOnBehalfOf } from '../access/on-behalf-of.ts';
@@ -22,8 +23,10 @@ import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
 import { addVersion } from '../document/live-history.ts';
 import { emptyText } from '../document/live-text.ts';
-import type { Digest } from '../document/revision.ts';
+import { takeBackGuesses } from '../document/returning-text.ts';
+import type { Digest, Revision } from '../document/revision.ts';
 import { noteClashes } from '../document/text-clashes.ts';
+import { editsOfAll } from '../document/text-states.ts';
 import { assert, failure, TercetError } from '../errors.ts';
 import { pause, waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -220,8 +223,16 @@ export class Page {
   #unite(update: Uint8Array, known: Uint8Array, origin: Editor | OtherNode): void {
     const before = snapshot(this.doc);
     applyUpdate(this.doc, update, origin);
-    const theirs = createSnapshot(decodeUpdate(update).ds, decodeStateVector(known));
-    noteClashes(this.doc, [before, theirs], this.#context.digest);
+    const { digest } = this.#context;
+    const { ds } = decodeUpdate(update);
+    const theirs = createSnapshot(ds, decodeStateVector(known));
+    // The person may have typed since the editor told its state.
+    const editor = editsOfAll([theirs, createSnapshot(ds, parseUpdateMeta(update).to)]);
+    const hasRevision = (revision: Revision) => this.#stored.shows(revision);
+    // Two nodes would each take back the guess of the other one.
+    if (origin instanceof Editor && takeBackGuesses(this.doc, { page: before, editor, hasRevision }, digest))
+      return;
+    noteClashes(this.doc, [before, theirs], digest);
   }
 
   /** Adds a version to the history, once a minute while people edit, and when the last one has left. */

@@ -3,6 +3,8 @@
  *
  * A read adds the stored state to the page and never replaces it. So a page loses nothing when somebody else writes the
  * document, and a node may read an old replica.
+ *
+ * A page shows the merge of all sides of a conflict. If no merge is certain, it shows and continues one side, and the conflict stays.
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, type Snapshot, snapshot } from 'yjs';
@@ -21,16 +23,27 @@ import {
   hasAllOf,
   openState,
   openText,
+  plainTextOf,
   stateMember,
   storedText,
   type TextRevision,
   textMember,
+  textWith,
 } from '../document/live-text.ts';
-import { mergeSides } from '../document/merged-text.ts';
+import { certainMerge } from '../document/merged-text.ts';
 import { ancestryIn, commonAncestor } from '../document/resolve.ts';
 import { type Digest, generationOf, type Revision, revisionOf } from '../document/revision.ts';
 import { nodeOf } from '../document/revision-graph.ts';
 import { noteClashes } from '../document/text-clashes.ts';
+import {
+  guessesOf,
+  keepSources,
+  noteGuess,
+  noteShownGuess,
+  noteSources,
+  sourcesOf,
+} from '../document/text-sources.ts';
+import { editsBeyond, editsOfAll } from '../document/text-states.ts';
 import { failure } from '../errors.ts';
 
 const depthMax = Number.MAX_SAFE_INTEGER;
@@ -62,6 +75,10 @@ export interface Taken {
 export class StoredText {
   readonly #context: StoredTextContext;
   #taken: Taken | undefined;
+  /** The leaves whose text the page has. Undefined while only another node knows which sides of a conflict these are. */
+  #shown: readonly Revision[] | undefined;
+  /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
+  #own: Revision | undefined;
 
   constructor(context: StoredTextContext) {
     this.#context = context;
@@ -73,7 +90,14 @@ export class StoredText {
 
   /** Another node has put these leaves into the text, and the page has that text now. */
   adopt(taken: Taken): void {
-    this.#taken ??= taken;
+    if (this.#taken !== undefined) return;
+    this.#taken = taken;
+    if (taken.revisions !== '' && !taken.revisions.includes(',')) this.#show([taken.revisions as Revision]);
+  }
+
+  /** Whether the page has the changes of this revision. */
+  shows(revision: Revision): boolean {
+    return this.#shown?.some((leaf) => this.#descends({ leaf, from: revision })) === true;
   }
 
   /** Whether the page has everything that is stored now. */
@@ -82,7 +106,7 @@ export class StoredText {
     const found = database.read(id, { conflicts: true });
     if (found.kind !== 'found') return this.#taken?.revisions === '';
     const { conflicts = [], revision } = found.document;
-    return this.#taken?.revisions === [revision, ...conflicts].join();
+    return this.#shown !== undefined && this.#taken?.revisions === [revision, ...conflicts].join();
   }
 
   /** Whether the document has every edit of the page. */
@@ -94,14 +118,13 @@ export class StoredText {
 
   /** Adds what is stored to the page. Returns whether the page then has more than the document. */
   takeIn(doc: Doc): 'same' | 'more' {
-    const { digest } = this.#context;
     const sides = this.#sides();
-    const leaves = sides.length > 0 ? sides : this.#tombstones();
-    const text = areMergeable(sides) ? this.#merged(sides) : this.#united(leaves);
-    const states = () => leaves.flatMap(({ body }) => openState(body) ?? []);
-    const { state } = this.taken;
-    const follows = state !== undefined && this.#isContinuedBy(leaves);
-    const stored = follows ? followed(copyOf(doc, state), { text, states }, digest) : text;
+    const merged = sides.length > 1 ? this.#merged(sides) : undefined;
+    const isApart = sides.length > 1 && merged === undefined;
+    const live = isApart ? [this.#ownSide(sides, doc)] : sides;
+    const leaves = live.length > 0 ? live : this.#tombstones();
+    const stored = this.#textOf(leaves, doc, { isApart, merged });
+    this.#show(leaves.map(({ revision }) => revision));
     // A text that comes from the editors of this page has the line ends that they want.
     if (!hasAllOf(doc, stored)) shortenLineEnds(stored);
     this.#taken = { revisions: sides.map(({ revision }) => revision).join(), state: snapshot(stored) };
@@ -116,41 +139,91 @@ export class StoredText {
     const { documentBytesMax, id } = this.#context;
     const sides = this.#sides();
     if (this.#taken?.revisions !== sides.map(({ revision }) => revision).join()) return undefined;
-    const [winner] = sides;
-    const body = Buffer.from(canonicalJson({ ...winner?.body, ...storedText(doc) }, depthMax));
+    const shown = sides.filter(({ revision }) => this.#shown?.includes(revision));
+    const [base] = shown;
+    const body = Buffer.from(canonicalJson({ ...base?.body, ...storedText(doc) }, depthMax));
     if (body.length > documentBytesMax)
       throw failure('document_too_large', `The text of ${JSON.stringify(id)} is too long to be stored.`);
     return {
       id,
-      base: winner?.revision,
+      base: base?.revision,
       deleted: false,
       body,
-      attachments: (winner?.attachments ?? []).map(kept),
-      ...(areMergeable(sides) && { sides: sides.map(({ revision }) => revision) }),
+      attachments: (base?.attachments ?? []).map(kept),
+      ...(areMergeable(shown) && { sides: shown.map(({ revision }) => revision) }),
     };
   }
 
   wrote(revision: Revision, state: Snapshot): void {
     this.#taken = { revisions: revision, state };
+    this.#show([revision]);
   }
 
-  /** The text of a conflict that the next revision settles. Editors need one even where the rule `text` gives up. */
-  #merged(sides: readonly Side[]): Doc {
+  #show(leaves: readonly Revision[]): void {
+    this.#shown = leaves;
+    if (leaves.length === 1) [this.#own] = leaves;
+  }
+
+  /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
+  #textOf(
+    leaves: readonly Side[],
+    page: Doc,
+    { isApart, merged }: { readonly isApart: boolean; readonly merged: Doc | undefined },
+  ): Doc {
+    const { digest } = this.#context;
+    const { state } = this.taken;
+    const text = merged ?? this.#united(leaves);
+    const states = leaves.flatMap(({ body }) => openState(body) ?? []);
+    const former = state !== undefined && this.#isContinuedBy(leaves) ? copyOf(page, state) : undefined;
+    const origins = former === undefined ? states : [former, ...states];
+    const known = editsOfAll(origins.map((each) => snapshot(each)));
+    const guesses = new Set(origins.flatMap((each) => [...guessesOf(each)]));
+    const stored = former === undefined ? text : followed(former, { text, states: () => states }, digest);
+    const edits = editsBeyond(snapshot(stored), known);
+    // A merge has noted its own guess.
+    noteGuess(stored, merged === undefined ? known : editsOfAll([known, snapshot(merged)]), digest);
+    if (edits !== undefined && [...guessesOf(stored)].some((key) => !guesses.has(key)))
+      noteShownGuess(stored, { edits, revisions: leaves.map(({ revision }) => revision) }, digest);
+    if (isApart) keepSources(stored, sourcesOf(text));
+    noteSources(stored, sourcesOf(text), digest);
+    return stored;
+  }
+
+  /** The side on which the editors are; the winner for a page that has just opened. */
+  #ownSide(sides: readonly Side[], page: Doc): Side {
+    const [own, { state }] = [this.#own, this.taken];
+    const text = state && textWith(page, state);
+    const isOwn = ({ body, revision }: Side) =>
+      own === undefined ? plainTextOf(body) === text : this.#descends({ leaf: revision, from: own });
+    return sides.find(isOwn) ?? sides[0]!;
+  }
+
+  #descends({ from, leaf }: Readonly<Record<'from' | 'leaf', Revision>>): boolean {
+    const { database, id } = this.#context;
+    return database.preview((turn) => {
+      const graph = turn.head(id)?.graph;
+      return graph !== undefined && commonAncestor(graph, [from, leaf]) === from;
+    });
+  }
+
+  /** The text of a conflict. Undefined where the rule `text` gives up. */
+  #merged(sides: readonly Side[]): Doc | undefined {
     const { database, digest, id } = this.#context;
     const live = sides.map(({ revision }) => revision);
     return database.preview((turn) => {
       const base = baseOf(turn, turn.head(id)!, live);
       const before = base.kind === 'known' ? (readJsonText(base.body) as JsonObject) : {};
-      return mergeSides(
+      return certainMerge(
         sides.map(({ body }) => body),
         before,
         digest,
         ancestryIn(base),
-      ).doc;
+        live,
+      );
     });
   }
 
-  /** The text of leaves that may each get more revisions. Every revision is an edit of its own, so it enters the page once. */
+  /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the page once. */
   #united(leaves: readonly Side[]): Doc {
     const { digest } = this.#context;
     const all = emptyText();

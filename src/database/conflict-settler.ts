@@ -7,10 +7,11 @@
  * rule cannot settle stays until the document changes.
  */
 
-import type { ResolverRule } from '../document/resolve.ts';
+import type { ResolvableLeaf, ResolverRule } from '../document/resolve.ts';
 import { settleLeaves } from '../document/resolve.ts';
 import { generationMax, generationOf, type Revision } from '../document/revision.ts';
 import { addRevision, type RevisionNode } from '../document/revision-graph.ts';
+import { choicesOfSides } from '../document/text-ancestry.ts';
 import { ruleNamed } from '../document/text-rule.ts';
 import { derivedTombstone } from '../document/tree-projection.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../store/keys.ts';
@@ -120,11 +121,22 @@ function settleInTurn(turn: Turn, id: string, rule: ResolverRule, settings: Appl
   const leaves = someSides(turn, head);
   // A revision of the last generation cannot have a child.
   if (leaves.length < 2 || leaves.some(({ revision }) => generationOf(revision) >= generationMax)) return;
+  for (const some of rule === 'text' ? choicesOfSides(leaves) : [leaves])
+    if (settleSides(turn, head, { leaves: some, rule }, settings)) return;
+}
+
+/** Returns whether the document has changed. It then comes again, if it has further sides. */
+function settleSides(
+  turn: Turn,
+  head: Head,
+  { leaves, rule }: { readonly leaves: readonly ResolvableLeaf[]; readonly rule: ResolverRule },
+  settings: ApplySettings,
+): boolean {
   const live = leaves.map(({ revision }) => revision);
   const base = rule === 'last-write-wins' ? ({ kind: 'none' } as const) : baseOf(turn, head, live);
   const settlement = settleLeaves(ruleNamed(rule), { leaves, base }, settings.digest);
   if (settlement.kind === 'ended') end(turn, head, settlement.revisions, settings);
-  if (settlement.kind !== 'merged') return;
+  if (settlement.kind !== 'merged') return settlement.kind === 'ended';
   const { deleted, parents, revision, stamp } = settlement.revision;
   const attachments = settlement.revision.attachments.map((stub) => {
     const isInherited = leaves[0]?.attachments.some(
@@ -133,10 +145,11 @@ function settleInTurn(turn: Turn, id: string, rule: ResolverRule, settings: Appl
     // A content from another side is new on the branch that continues.
     return isInherited === true ? stub : { ...stub, revpos: generationOf(revision) };
   });
-  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return;
+  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return false;
   const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
   const { body } = settlement.revision;
-  settle(turn, id, head, graph, { revision, record: { attachments, body, stamp } }, settings);
+  settle(turn, head.id, head, graph, { revision, record: { attachments, body, stamp } }, settings);
+  return true;
 }
 
 /** The best live leaves, at least two if there are so many. Nodes with the same leaves choose the same ones. */

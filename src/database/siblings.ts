@@ -58,17 +58,20 @@ export function resolvableLeaf(turn: Turn, head: Head, { deleted, revision }: Re
 }
 
 /** The common ancestor of these live leaves. */
-export function baseOf(turn: Turn, { graph, id }: Head, live: readonly Revision[]): MergeBase {
-  const ancestor = live.length < 2 ? 'none' : commonAncestor(graph, live);
-  if (ancestor === 'none') return { kind: 'none' };
-  // An ancestor of a leaf cannot be the winner, so its body is not in the head.
-  const isStored = ancestor !== 'stemmed' && nodeOf(graph, ancestor)?.stored === true;
-  const record = isStored ? turn.body(id, ancestor) : undefined;
-  if (record === undefined) return { kind: 'lost' };
+export function baseOf(turn: Turn, head: Head, live: readonly Revision[]): MergeBase {
+  const { graph, id, winner } = head;
+  const recordOf = (revision: Revision) => {
+    if (revision === winner) return head;
+    return nodeOf(graph, revision)?.stored === true ? turn.body(id, revision) : undefined;
+  };
   const bodyOf = (revision: Revision) => {
-    const found = nodeOf(graph, revision)?.stored === true ? turn.body(id, revision) : undefined;
+    const found = recordOf(revision);
     return found && (readJsonText(found.body) as JsonObject);
   };
   const ancestry = () => ancestryOf(graph, live, bodyOf);
+  const ancestor = live.length < 2 ? 'none' : commonAncestor(graph, live);
+  if (ancestor === 'none') return { kind: 'none', ancestry };
+  const record = ancestor === 'stemmed' ? undefined : recordOf(ancestor);
+  if (record === undefined) return { kind: 'lost', ancestry };
   return { kind: 'known', body: record.body, attachments: record.attachments, ancestry };
 }

@@ -35,6 +35,8 @@ import type { JsonObject } from './json-values.ts';
 import type { Digest, Revision } from './revision.ts';
 import { differences } from './text-differences.ts';
 import { aroundPictures } from './text-pieces.ts';
+import { noteGuess } from './text-sources.ts';
+import { writeAs } from './text-states.ts';
 
 /** The member of the body with the plain text, and the name of the shared text in Yjs. */
 export const textMember = 'text';
@@ -46,8 +48,6 @@ export const stateMember = 'yjs';
 
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
-const hexDigitsOfClient = 8;
-const clientsMax = 2 ** 32;
 const encoder = new TextEncoder();
 const stateName = encoder.encode(`${stateMember}":"`);
 const textName = encoder.encode(`${textMember}":"`);
@@ -125,7 +125,10 @@ export function withState(
   const own = openState(body);
   if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
   const doc = former ?? emptyText();
-  changeText(doc, plainTextOf(parent), digest);
+  if (sharedText(doc) !== plainTextOf(parent)) {
+    const known = snapshot(doc);
+    noteGuess(changeText(doc, plainTextOf(parent), digest), known, digest);
+  }
   if (own !== undefined) addEdits(doc, own);
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   changeText(doc, plainTextOf(body), digest, doc.store.clients.size === 0 ? undefined : writer);
@@ -247,14 +250,6 @@ export function rewriteText(doc: Doc, wanted: string, digest: Digest): Doc {
   return changeText(doc, wanted, digest, toBase64(encodeStateVector(doc)));
 }
 
-/** Writes into the document as an author whose number follows from these hex digits, so that every node writes the same. */
-export function writeAs(doc: Doc, digits: string, write: () => void): void {
-  const own = doc.clientID;
-  doc.clientID = freeClient(doc, digits);
-  doc.transact(write);
-  doc.clientID = own;
-}
-
 /** The text as it was with only the edits of this state. */
 export function textWith(doc: Doc, state: Snapshot): string {
   const parts: readonly { readonly insert?: unknown }[] = doc.getText(textMember).toDelta(state);
@@ -263,11 +258,4 @@ export function textWith(doc: Doc, state: Snapshot): string {
 
 export function isEqualState(a: Snapshot, b: Snapshot): boolean {
   return includes(a, b) && includes(b, a);
-}
-
-/** A number by which Yjs knows the author of an edit, and which no edit of this text has yet. */
-function freeClient(doc: Doc, made: string): number {
-  let client = Number.parseInt(made.slice(0, hexDigitsOfClient), 16);
-  while (doc.store.clients.has(client)) client = (client + 1) % clientsMax;
-  return client;
 }

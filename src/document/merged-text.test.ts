@@ -6,6 +6,7 @@ import { openBody, storedText } from './live-text.ts';
 import { mergedText } from './merged-text.ts';
 import type { Revision } from './revision.ts';
 import { addRevision, emptyGraph } from './revision-graph.ts';
+import { MergeStory } from './test-merges.ts';
 import { ancestryOf } from './text-ancestry.ts';
 
 function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
@@ -92,4 +93,37 @@ it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lin
 it('the conflict stays when the sides have the same new word in different places of a line', () => {
   const sides = [{ text: 'ham tea' }, { text: 'tea ham' }];
   expect(mergedText(sides, { text: 'tea' }, digest128)).toBe('conflict');
+});
+
+/** `TERCET_MERGE_SEEDS=1000` tries more stories. */
+const seeds = Number(process.env.TERCET_MERGE_SEEDS ?? 15);
+
+it('every merge of merges is right or leaves the conflict, and the nodes come to an end', {
+  timeout: 30_000 + seeds * 1_000,
+}, () => {
+  const ends = Array.from({ length: seeds }, (_, seed) => {
+    const story = new MergeStory(seed);
+    const end = story.play();
+    expect(story.wrong, `seed ${seed}`).toEqual([]);
+    return end;
+  });
+  expect(ends).not.toContain('endless');
+  expect(ends.filter((end) => end === 'merged').length).toBeGreaterThan(seeds / 2);
+});
+
+it.each([
+  ['at noon', 'at one', 'at two', /^at (onetwo|twoone)$/],
+  ['abc', 'aXbc', 'abYc', /^aXbYc$/],
+  ['room 14', 'room 24', 'room 15', /^conflict$/],
+  ['room 10', 'room 11', 'room 12', /^conflict$/],
+])(
+  'changes of one word are merged only if each keeps its letters: %j became %j and %j',
+  (text, one, other, wanted) => {
+    const merge = mergedText([{ text: one }, { text: other }], { text }, digest128);
+    expect(merge === 'conflict' ? merge : merge.text).toMatch(wanted);
+  },
+);
+
+it('nodes that prefer different orders of the same lines stop merging', () => {
+  expect(new MergeStory(603).play()).not.toBe('endless');
 });

@@ -6,19 +6,20 @@
  *     sides    Hello brave world │ Hello world!     merged   Hello brave world!
  *
  * 1. A merge looks only at the sides and their common ancestors. Nodes do not always know the same revisions in between.
- * 2. A merge of related states has all their edits, and inserts only to correct a guess. So nodes that merge each other's merges
- *    come to an end.
- * 3. States may hold different guesses of one change. The plain texts then correct the merge, or the conflict stays: see word-merge.ts.
+ * 2. A state with a guess (text-sources.ts) may hold a change that another side has in other edits, or has taken back. Such sides are
+ *    merged only from the text of their ancestors. Without that text the conflict stays.
+ * 3. The edits of a plain text may split words and lines anywhere. The merge of the plain texts corrects them (word-merge.ts), and
+ *    the result has to add up (word-counts.ts).
+ * 4. A merge of equal texts writes no character, and other merges are counted (merge-rounds.ts). So nodes that merge each other's
+ *    merges come to an end.
  */
 
-import { type Doc, emptySnapshot, snapshot } from 'yjs';
+import { type Doc, snapshot } from 'yjs';
 import { canonicalJson } from './canonical-json.ts';
 import type { JsonObject } from './json-values.ts';
 import { wasEditedLive } from './live-history.ts';
 import {
-  addEdits,
-  changeText,
-  copyOf,
+  emptyText,
   hasAllOf,
   hasSameText,
   openBody,
@@ -29,12 +30,15 @@ import {
   stateMember,
   storedText,
   textMember,
+  textWith,
 } from './live-text.ts';
-import { removeRepeatedEdits } from './repeated-edits.ts';
-import type { Digest } from './revision.ts';
-import { addClashes, clashesOf, noteClashes } from './text-clashes.ts';
-import { commonLines } from './text-differences.ts';
-import { fitsSides, hasWordsOf, keepsWordsOf, mergeWords, repeatsInLine } from './word-merge.ts';
+import { noteRounds, roundsMax, roundsOf } from './merge-rounds.ts';
+import { authorsOf, mergeEdits } from './merged-edits.ts';
+import type { Digest, Revision } from './revision.ts';
+import { guessesOf, noteGuess, noteSources, sourcesOf } from './text-sources.ts';
+import { editsOfAll, sharedBy } from './text-states.ts';
+import { checkWords, hasLinesOf } from './word-counts.ts';
+import { mergeWords } from './word-merge.ts';
 
 const depthMax = Number.MAX_SAFE_INTEGER;
 
@@ -50,68 +54,121 @@ export interface Ancestry {
 /**
  * The members of a merge that hold its text.
  * @param base the body from which all sides come; empty if there is none, or if it is not known
+ * @param revisions of the sides, the tree parent first
  */
 export function mergedText(
   sides: readonly JsonObject[],
   base: JsonObject,
   digest: Digest,
   ancestry?: Ancestry,
+  revisions?: readonly Revision[],
 ): JsonObject | 'conflict' {
   const [first] = sides;
   if (first === undefined || sides.every((side) => hasSameText(side, first)))
     return membersOf(first ?? {}, isOfText);
-  const { doc, isSound } = mergeSides(sides, base, digest, ancestry);
-  return isSound ? storedText(doc) : 'conflict';
+  const doc = certainMerge(sides, base, digest, ancestry, revisions);
+  return doc === undefined ? 'conflict' : storedText(doc);
 }
 
-/** The shared text of {@link mergedText}. @param sides at least one */
-export function mergeSides(
-  sides: readonly JsonObject[],
+/** The shared text of {@link mergedText}. Undefined where the conflict stays. @param bodies at least one */
+export function certainMerge(
+  bodies: readonly JsonObject[],
   base: JsonObject,
   digest: Digest,
   ancestry: Ancestry = { bodies: [base], isComplete: true, text: plainTextOf(base) },
-): { readonly doc: Doc; readonly isSound: boolean } {
-  const doc = mergeEdits(sides, base, digest);
-  const isLive = wasEditedLive(doc);
-  const mayDiffer = ancestry.bodies.some((body) => isGuessedOtherwise(body, sides, digest));
-  if (isLive && !mayDiffer) return { doc, isSound: true };
-  const texts = sides.map(plainTextOf);
-  const merge = sharedText(doc);
-  if (new Set(texts).size === 1) {
-    if (merge === texts[0]) return { doc, isSound: true };
-    // Corrections by several nodes could need corrections without end. So one state goes on, unless editors hold the others.
-    return isLive
-      ? { doc, isSound: false }
-      : { doc: openBody(withLongestState(sides), digest), isSound: true };
-  }
-  // A node learns only one parent of a merge that it never had. So a new word of two sides may come from one revision.
-  const keepsWords = (text: string) =>
-    !repeatsInLine(text, texts, plainTextOf(base)) &&
-    ancestry.bodies.every((body) => keepsWordsOf(plainTextOf(body), text, texts));
-  const wanted = ancestry.text === undefined ? undefined : mergeWords(ancestry.text, texts);
-  if (wanted === merge && keepsWords(merge)) return { doc, isSound: true };
-  const isGuessed = ancestry.bodies.some(isPlain);
-  // No merge is a plain revision, so corrections end when the devices stop writing.
-  if (wanted !== undefined && isGuessed && keepsWords(wanted) && fitsSides(wanted, texts))
-    return { doc: rewriteText(doc, wanted, digest), isSound: true };
-  const mixesGuesses = isGuessed && !sides.every(isPlain) && !hasWordsOf(texts.join(' '), merge);
-  const isCertain = ancestry.isComplete && !mayDiffer && !mixesGuesses;
-  return { doc, isSound: keepsWords(merge) && (isCertain || fitsSides(merge, texts)) };
+  revisions: readonly Revision[] = [],
+): Doc | undefined {
+  const sides = bodies.map(openSide);
+  const areEqual = sides.every(({ text }) => text === sides[0]!.text);
+  const rounds = sides.reduce(
+    (least, { isPlain, state }) => Math.min(least, isPlain ? 0 : roundsOf(state)),
+    roundsMax,
+  );
+  // Rules 2 and 4.
+  if (!areEqual && (rounds === roundsMax || (ancestry.text === undefined && needAncestors(sides))))
+    return undefined;
+  let doc = mergeEdits(bodies, ancestry.bodies[0] ?? base, digest);
+  const wanted = areEqual ? sides[0]!.text : rightText(doc, sides, ancestry, digest);
+  const isCorrected = wanted !== sharedText(doc);
+  // Rule 4: one state goes on, unless editors hold the others.
+  if (wanted === undefined || (isCorrected && areEqual && wasEditedLive(doc))) return undefined;
+  if (isCorrected)
+    doc = areEqual ? openBody(withLongestState(bodies), digest) : rewriteText(doc, wanted, digest);
+  const known = editsOfAll(sides.map(({ state }) => snapshot(state)));
+  const hasNewAuthor = authorsOf(doc).some((author) => !known.sv.has(author));
+  if (isCorrected || hasNewAuthor || sides.some(({ isPlain }) => isPlain)) noteGuess(doc, known, digest);
+  const merged = revisions.filter((_, at) => at > 0 && (!areEqual || sides[at]!.isPlain));
+  noteSources(doc, [...merged, ...sides.flatMap(({ state }) => sourcesOf(state))], digest);
+  noteRounds(doc, areEqual ? rounds : rounds + 1, digest);
+  return doc;
 }
 
-/** Whether the state is old or missing, so that nodes have to guess the edits. */
-function isPlain(body: JsonObject): boolean {
-  const own = openState(body);
-  return own === undefined || sharedText(own) !== plainTextOf(body);
+interface Side {
+  readonly text: string;
+  /** The state as the body has it; an empty one if it has none. */
+  readonly state: Doc;
+  /** Whether the state is old or missing, so that nodes have to guess the edits. */
+  readonly isPlain: boolean;
+}
+
+function openSide(body: JsonObject): Side {
+  const [text, own] = [plainTextOf(body), openState(body)];
+  return { text, state: own ?? emptyText(), isPlain: own === undefined || sharedText(own) !== text };
+}
+
+/** The text that the merge has to have. Undefined when that is not certain. @param doc has the edits of all sides */
+function rightText(doc: Doc, sides: readonly Side[], ancestry: Ancestry, digest: Digest): string | undefined {
+  const merge = sharedText(doc);
+  const guessers = new Set([...withOwnGuess(sides), ...sides.filter(({ isPlain }) => isPlain)]).size;
+  const fit =
+    (guessers < 2 || (ancestry.isComplete && ancestry.bodies.length < 2)) &&
+    !ancestry.bodies.some((body) => isGuessedOtherwise(body, sides, digest));
+  // Editors have told where each character belongs.
+  if (fit && guessers === 0 && wasEditedLive(doc)) return merge;
+  const before = ancestry.text ?? (fit ? sharedStateText(sides) : undefined);
+  if (before === undefined) return undefined;
+  const texts = sides.map(({ text }) => text);
+  const { hasClash, text } = mergeWords(before, texts);
+  const hasLines = merge === text || (hasClash && text === '') || hasLinesOf(merge, text);
+  if (hasClash && !hasLines) return undefined;
+  const chosen = hasClash || (hasLines && merge.length === text.length) ? merge : text;
+  // The shared edits may end in the middle of a word, so they can confirm a merge but not correct it.
+  if (chosen !== merge && ancestry.text === undefined) return undefined;
+  const words = checkWords({ before, sides: texts, merge: chosen });
+  // Of two changes of the same words both stay, and the state has a note of the clash.
+  return words === 'exact' || (words === 'joined' && hasClash && fit) ? chosen : undefined;
+}
+
+/**
+ * Whether the states alone do not tell what each side changed. They do for one plain side, if the others have gone on from its state.
+ * A side that has not may come from the same device, and have taken a change back.
+ */
+function needAncestors(sides: readonly Side[]): boolean {
+  const plain = sides.find(({ isPlain }) => isPlain);
+  const mayShareChange = (side: Side) =>
+    plain !== undefined && side !== plain && (side.isPlain || hasAllOf(plain.state, side.state));
+  return withOwnGuess(sides).length > 0 || sides.some(mayShareChange);
+}
+
+/** The sides whose states have a guess that another one lacks. */
+function withOwnGuess(sides: readonly Side[]): readonly Side[] {
+  const guesses = sides.map(({ state }) => guessesOf(state));
+  const shared = [...guesses[0]!].filter((key) => guesses.every((keys) => keys.has(key)));
+  return sides.filter((_, at) => guesses[at]!.size > shared.length);
+}
+
+/** The text of the edits that two related states share. It stands in for ancestors that are not stored. */
+function sharedStateText(sides: readonly Side[]): string | undefined {
+  const [one, other, third] = sides.map(({ state }) => state);
+  if (one === undefined || other === undefined || third !== undefined) return undefined;
+  const areRelated = authorsOf(one).some((author) => other.store.clients.has(author));
+  return areRelated ? textWith(one, sharedBy(snapshot(one), snapshot(other))) : undefined;
 }
 
 /** Whether a side has the words of this ancestor from other edits than the ancestor itself. */
-function isGuessedOtherwise(ancestor: JsonObject, sides: readonly JsonObject[], digest: Digest): boolean {
+function isGuessedOtherwise(ancestor: JsonObject, sides: readonly Side[], digest: Digest): boolean {
   const origin = openBody(ancestor, digest);
-  return sides.some((side) => {
-    const own = openState(side);
-    return own !== undefined && !hasAllOf(own, origin) && !hasAllOf(origin, own);
-  });
+  return sides.some(({ state }) => !hasAllOf(state, origin) && !hasAllOf(origin, state));
 }
 
 function withLongestState(sides: readonly JsonObject[]): JsonObject {
@@ -120,77 +177,6 @@ function withLongestState(sides: readonly JsonObject[]): JsonObject {
     const [a, b] = [stateOf(best), stateOf(side)];
     return b.length > a.length || (b.length === a.length && b > a) ? side : best;
   });
-}
-
-function mergeEdits(sides: readonly JsonObject[], base: JsonObject, digest: Digest): Doc {
-  const origin = openBody(base, digest);
-  const withState: Doc[] = [];
-  const plain: string[] = [];
-  for (const side of sides) {
-    const own = openState(side);
-    if (own === undefined || hasAllOf(origin, own)) plain.push(plainTextOf(side));
-    else withState.push(changeText(own, plainTextOf(side), digest));
-  }
-  const authors = new Set(withState.flatMap(authorsOf).filter((author) => !origin.store.clients.has(author)));
-  const [first = copyOf(origin), ...others] = withState;
-  const ofStates = others.reduce((merged, doc) => mergeStates([merged, doc], origin, digest), first);
-  return plain.reduce((merged, text) => {
-    const doc = changeText(copyOf(origin), text, digest);
-    if (!hasAllOf(merged, origin) || areUnrelatedCopies([merged, doc], origin))
-      return mergedByWords([merged, doc], origin, digest);
-    // Somebody on another side has made the same change, and may have taken it back.
-    const isTaken = authorsOf(doc).some((author) => authors.has(author));
-    return united([merged, isTaken ? rewriteText(copyOf(origin), text, digest) : doc], origin, digest);
-  }, ofStates);
-}
-
-type Pair = readonly [Doc, Doc];
-
-function mergeStates(pair: Pair, origin: Doc, digest: Digest): Doc {
-  // A state that editors hold cannot be given up.
-  if (pair.every(wasEditedLive) || !areUnrelatedCopies(pair, origin)) return united(pair, origin, digest);
-  // All nodes prefer the same state, so that one is left in the end.
-  const rankOf = (doc: Doc) => (wasEditedLive(doc) ? -1 : authorsOf(doc).reduce((a, b) => Math.min(a, b)));
-  const [one, other] = pair;
-  return mergedByWords(rankOf(one) < rankOf(other) ? pair : [other, one], origin, digest);
-}
-
-/** Whether the states were made of different revisions of a plain text. Together they would have that text twice. */
-function areUnrelatedCopies(pair: Pair, origin: Doc): boolean {
-  const [one, other] = pair;
-  return !authorsOf(one).some((author) => other.store.clients.has(author)) && textBefore(pair, origin) !== '';
-}
-
-/** Adds the second text to the first one. */
-function united([one, other]: Pair, origin: Doc, digest: Digest): Doc {
-  const sides = [snapshot(one), snapshot(other)] as const;
-  addEdits(one, other);
-  removeRepeatedEdits(
-    one.getText(textMember),
-    hasAllOf(one, origin) ? snapshot(origin) : emptySnapshot,
-    sides,
-  );
-  noteClashes(one, sides, digest);
-  return one;
-}
-
-/** Merges the plain texts of two states that do not fit together. The first state goes on with the result. */
-function mergedByWords(pair: Pair, origin: Doc, digest: Digest): Doc {
-  const [one, other] = pair;
-  const before = openBody({ [textMember]: textBefore(pair, origin) }, digest);
-  const anew = (doc: Doc) => changeText(copyOf(before), sharedText(doc), digest);
-  const merged = united([anew(one), anew(other)], before, digest);
-  addClashes(one, [...clashesOf(merged).values()], digest);
-  return rewriteText(one, sharedText(merged), digest);
-}
-
-/** The text of the base. Without one, the lines that both sides have stand in for it. */
-function textBefore([one, other]: Pair, origin: Doc): string {
-  return sharedText(origin) || commonLines(sharedText(one), sharedText(other));
-}
-
-function authorsOf(doc: Doc): readonly number[] {
-  return [...doc.store.clients.keys()];
 }
 
 /** A member `text` that is a number or an object is merged like any other member. */

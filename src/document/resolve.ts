@@ -62,16 +62,14 @@ export type Resolution =
   | { readonly kind: 'merged'; readonly revision: MergeRevision };
 
 /** The common ancestor of the live leaves: none, one that is no longer stored, or a known revision. */
-export type MergeBase =
+export type MergeBase = (
   | { readonly kind: 'none' }
   | { readonly kind: 'lost' }
-  | {
-      readonly kind: 'known';
-      readonly body: Uint8Array;
-      readonly attachments: readonly AttachmentStub[];
-      /** Reads all nearest common ancestors, which only texts need. */
-      readonly ancestry?: () => Ancestry;
-    };
+  | { readonly kind: 'known'; readonly body: Uint8Array; readonly attachments: readonly AttachmentStub[] }
+) & {
+  /** Reads all nearest common ancestors, which only texts need. */
+  readonly ancestry?: () => Ancestry;
+};
 
 /**
  * There is no need for a limit: parsed bodies were within it when they arrived, and a merge nests no deeper than its
@@ -214,7 +212,15 @@ function mergedBody(
   const bodies = live.map(({ body }) => parsed(body));
   const before = base.kind === 'known' ? parsed(base.body) : {};
   const isText = text !== undefined && bodies.every(text.hasTextOrNone);
-  const texts = isText ? text.mergedText(bodies, before, digest, ancestryIn(base)) : {};
+  const texts = isText
+    ? text.mergedText(
+        bodies,
+        before,
+        digest,
+        ancestryIn(base),
+        live.map(({ revision }) => revision),
+      )
+    : {};
   if (texts === 'conflict') return 'conflict';
   const [others, ancestor] = isText
     ? [bodies.map(text.withoutText), text.withoutText(before)]
@@ -229,7 +235,8 @@ function mergedBody(
 }
 
 export function ancestryIn(base: MergeBase): Ancestry | undefined {
-  return base.kind === 'known' ? base.ancestry?.() : { bodies: [], isComplete: base.kind === 'none' };
+  if (base.ancestry !== undefined) return base.ancestry();
+  return base.kind === 'lost' ? { bodies: [], isComplete: false } : undefined;
 }
 
 /** Merges objects member by member. Every other value, including an array, counts as one value. */

@@ -106,7 +106,7 @@ function isNews(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {
   return parent !== undefined && !hasWayBack(graph, revisionOf(start - 1, parent));
 }
 
-function hasWayBack(graph: RevisionGraph, revision: Revision): boolean {
+export function hasWayBack(graph: RevisionGraph, revision: Revision): boolean {
   const node = graph.nodes[indexOfRevision(graph.nodes, revision)];
   return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);
 }

@@ -8,9 +8,10 @@
  */
 
 import { diff } from 'lib0/diff/patience';
-import { createDeleteSet, createSnapshot, type Doc, type Snapshot } from 'yjs';
-import { isEqualState, textWith, writeAs } from './live-text.ts';
+import type { Doc, Snapshot } from 'yjs';
+import { isEqualState, textWith } from './live-text.ts';
 import type { Digest } from './revision.ts';
+import { sharedBy, writeAs } from './text-states.ts';
 
 /** The name of the map in Yjs. Its keys follow from the notes, so two nodes that find the same clash note it once. */
 const clashesName = 'clashes';
@@ -55,36 +56,6 @@ export function addClashes(doc: Doc, clashes: Iterable<Clash>, digest: Digest): 
     const name = key.slice(0, keyLength);
     if (notes.size < notesMax && !notes.has(name)) writeAs(doc, key, () => notes.set(name, clash));
   }
-}
-
-/** The edits that both sides have. */
-function sharedBy(one: Snapshot, other: Snapshot): Snapshot {
-  const clocks = new Map<number, number>();
-  for (const [client, clock] of one.sv) {
-    const least = Math.min(clock, other.sv.get(client) ?? 0);
-    if (least > 0) clocks.set(client, least);
-  }
-  const deletions = createDeleteSet();
-  for (const [client, ranges] of one.ds.clients) {
-    const both = overlaps(ranges, other.ds.clients.get(client) ?? []);
-    if (both.length > 0) deletions.clients.set(client, both);
-  }
-  return createSnapshot(deletions, clocks);
-}
-
-interface Range {
-  readonly clock: number;
-  readonly len: number;
-}
-
-function overlaps(ranges: readonly Range[], others: readonly Range[]): Range[] {
-  return ranges.flatMap(({ clock, len }) =>
-    others.flatMap((other) => {
-      const from = Math.max(clock, other.clock);
-      const to = Math.min(clock + len, other.clock + other.len);
-      return from < to ? [{ clock: from, len: to - from }] : [];
-    }),
-  );
 }
 
 /** A change of one side: lines of the earlier text from `from` up to `to`, and what is there instead. */

@@ -27,10 +27,11 @@ const differencesMax = 10_000;
 const wordsLengthMax = 200_000;
 
 const lines = /[^\r\n]*(?:\r\n?|\n)|[^\r\n]+/g;
-const linesAndEnds = /[^\r\n]+|\r\n?|\n/g;
-const letter = /[\p{L}\p{N}]/u;
-/** In scripts without spaces, each character counts as a word. */
-const words = /(?:(?![\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}]){1,100}|./gsu;
+/** In scripts without spaces, each character counts as a word. ASCII stands apart for speed. */
+const spacedWord =
+  /(?:[A-Za-z0-9]|(?![\p{ASCII}\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}]){1,100}/u;
+const words = new RegExp(`${spacedWord.source}|.`, 'gsu');
+const wordsAlone = new RegExp(`${spacedWord.source}|[\\p{L}\\p{N}]`, 'gu');
 /** A line that a text has twice may be unique in a part of it, so each unit has two passes. */
 const passes = [lines, lines, words, words];
 
@@ -57,17 +58,35 @@ export function differences(before: string, after: string): readonly Difference[
   return found.length === 1 ? [whole] : found;
 }
 
+/** Differences that split no line. */
+export function lineDifferences(before: string, after: string): readonly Difference[] {
+  return differencesBy(lines, { index: 0, insert: after, remove: before });
+}
+
 /** Differences that split no word. */
 export function wordDifferences(before: string, after: string): readonly Difference[] {
-  let found: readonly Difference[] = [{ index: 0, insert: after, remove: before }];
-  for (const unit of [linesAndEnds, linesAndEnds, words, words])
-    found = found.flatMap((part) => refined(part, unit));
-  return found.filter(({ insert, remove }) => insert !== remove);
+  return differencesBy(words, { index: 0, insert: after, remove: before });
+}
+
+function differencesBy(unit: RegExp, whole: Difference): readonly Difference[] {
+  return whole.insert === whole.remove ? [] : refined(whole, unit).flatMap((part) => refined(part, unit));
+}
+
+/** Whether the first text is the second one with more letters. */
+export function hasLettersOf(all: string, some: string): boolean {
+  let found = 0;
+  for (let at = 0; at < all.length; at++) if (all[at] === some[found]) found++;
+  return found === some.length;
+}
+
+/** Each line has its end. */
+export function linesOf(text: string): readonly string[] {
+  return text.match(lines) ?? [];
 }
 
 /** The words of a text, without the spaces and signs between them. */
 export function wordsOf(text: string): readonly string[] {
-  return (text.match(words) ?? []).filter((word) => letter.test(word));
+  return text.match(wordsAlone) ?? [];
 }
 
 /** The lines that both texts have, in their order. Empty when these are only blank ones. */
@@ -121,7 +140,7 @@ interface Anchor {
 }
 
 /** The longest row of units that both lists have once and in the same order, found by patience sorting. */
-function anchorsOf(before: readonly string[], after: readonly string[]): readonly Anchor[] {
+export function anchorsOf(before: readonly string[], after: readonly string[]): readonly Anchor[] {
   const placesAfter = uniquePlaces(after);
   const piles: Anchor[] = [];
   for (const [unit, from] of uniquePlaces(before)) {

@@ -1,70 +1,151 @@
 /**
- * Merges and checks plain texts word by word, without a state of Yjs. Two guesses of one change may each insert its words, or each
- * keep a letter that the other one deletes. Only the plain texts show that.
+ * Merges plain texts from their ancestor, without a state of Yjs: line by line, and word by word in a line that several sides
+ * changed. So no word is split, and none gets into another line.
  *
- *     before      one guess     other guess   by Yjs
- *     tea⏎toast   [tea⏎]toast   t[ea⏎t]oast   oast
+ *     before      one side          other side       merged
+ *     tea⏎toast   green tea⏎toast   tea hot⏎eggs     green tea hot⏎eggs
  */
 
-import { applied, type Difference, wordDifferences, wordsOf } from './text-differences.ts';
+import {
+  anchorsOf,
+  applied,
+  type Difference,
+  hasLettersOf,
+  lineDifferences,
+  linesOf,
+  wordDifferences,
+  wordsOf,
+} from './text-differences.ts';
 
-/** The text with the changes of all sides. Undefined when two different changes touch each other. */
-export function mergeWords(before: string, sides: readonly string[]): string | undefined {
-  const changes = sides.flatMap((side) => wordDifferences(before, side));
-  const distinct: Difference[] = [];
-  for (const change of changes.toSorted((a, b) => a.index - b.index)) {
-    const last = distinct.at(-1);
-    if (last === undefined || change.index > last.index + last.remove.length) distinct.push(change);
-    else if (change.index !== last.index || change.remove !== last.remove || change.insert !== last.insert)
-      return undefined;
-  }
-  return applied(before, distinct);
+/** A line is recognised by the words among so many characters at its start. */
+const comparedLengthMax = 10_000;
+
+export interface WordMerge {
+  /** Without the lines that clash. */
+  readonly text: string;
+  /** Whether two sides changed the same words in different ways. */
+  readonly hasClash: boolean;
 }
 
-/** Whether the merge has only words of the sides, and has those once that all sides have in the same place. */
-export function fitsSides(merge: string, [first = '', ...others]: readonly string[]): boolean {
-  const least = others.reduce((text, side) => withEachDifference(text, side, () => ' '), first);
-  const most = others.reduce(
-    (text, side) => withEachDifference(text, side, ({ insert, remove }) => ` ${remove} ${insert} `),
-    first,
+/** What the sides made of one line of the ancestor. */
+interface LineChanges {
+  /** The new texts of the line; an empty one if a side deleted it. */
+  readonly versions: string[];
+  /** The lines that each side put before it. */
+  readonly added: string[];
+}
+
+export function mergeWords(before: string, sides: readonly string[]): WordMerge {
+  // The last line gets an end, too, so that a line behind it does not change it.
+  const end = /\r\n?|\n/.exec([before, ...sides].join(' '))?.[0] ?? '\n';
+  const changes = changesByPlace(
+    before + end,
+    sides.map((side) => side + end),
   );
-  return hasWordsOf(merge, least) && hasWordsOf(most, merge) && !repeatsInLine(merge, [first, ...others]);
-}
-
-function withEachDifference(text: string, other: string, put: (part: Difference) => string): string {
-  const parts = wordDifferences(text, other).map((part) => ({ ...part, insert: put(part) }));
-  return applied(text, parts)!;
-}
-
-/** Whether the first text has each word at least as often as the second one. */
-export function hasWordsOf(all: string, some: string): boolean {
-  const counts = countWords(all);
-  return [...countWords(some)].every(([word, count]) => count <= (counts.get(word) ?? 0));
-}
-
-/** Whether each word that the sides have as often as their ancestor is that often in the merge, too. */
-export function keepsWordsOf(ancestor: string, merge: string, sides: readonly string[]): boolean {
-  let kept = [...countWords(ancestor)];
-  for (const side of sides) {
-    const counts = countWords(side);
-    kept = kept.filter(([word, count]) => counts.get(word) === count);
+  let [text, place, hasClash] = ['', 0, false];
+  let replaced: string | undefined;
+  for (const line of [...linesOf(before + end), '']) {
+    const { added = [], versions = [] } = changes.get(place) ?? {};
+    const parts = [mergeAdded(added, replaced), mergeLine(line, versions)];
+    text += parts.join('');
+    hasClash ||= parts.includes(undefined);
+    replaced = versions.filter((version) => version === '').length > 1 ? line : undefined;
+    place += line.length;
   }
-  const counts = countWords(merge);
-  return kept.every(([word, count]) => counts.get(word) === count);
+  return { text: text.endsWith(end) ? text.slice(0, -end.length) : text, hasClash };
 }
 
-/** Whether a line has a word more often than any line of the sides. Two merges may have put the same words in different orders. */
-export function repeatsInLine(merge: string, sides: readonly string[], exceptWordsOf = ''): boolean {
-  const excepted = countWords(exceptWordsOf);
-  const countsOf = (text: string) => text.split(/[\r\n]/).flatMap((line) => [...countWords(line)]);
-  const most = new Map<string, number>();
-  for (const side of sides)
-    for (const [word, count] of countsOf(side)) most.set(word, Math.max(count, most.get(word) ?? 0));
-  return countsOf(merge).some(([word, count]) => count > (most.get(word) ?? 1) && !excepted.has(word));
+/** The key is the place at which a line begins in the ancestor. */
+function changesByPlace(before: string, sides: readonly string[]): ReadonlyMap<number, LineChanges> {
+  const changes = new Map<number, LineChanges>();
+  for (const { index, insert, remove } of sides.flatMap((side) =>
+    lineDifferences(before, side).flatMap(byLine),
+  )) {
+    const ofLine = changes.get(index) ?? { added: [], versions: [] };
+    changes.set(index, ofLine);
+    ofLine[remove === '' ? 'added' : 'versions'].push(insert);
+  }
+  return changes;
 }
 
-function countWords(text: string): ReadonlyMap<string, number> {
-  const counts = new Map<string, number>();
-  for (const word of wordsOf(text)) counts.set(word, (counts.get(word) ?? 0) + 1);
-  return counts;
+/** Splits a difference into deleted lines, added ones, and changed ones. A changed line has kept a word. */
+function byLine({ index, insert, remove }: Difference): readonly Difference[] {
+  const [before, after] = [linesOf(remove), linesOf(insert)];
+  const parts: Difference[] = [];
+  let [place, from, to] = [index, 0, 0];
+  const put = (removed = '', inserted = '') => {
+    if (removed !== inserted) parts.push({ index: place, insert: inserted, remove: removed });
+    place += removed.length;
+  };
+  for (const pair of [...linesWithSameWord(before, after), { from: before.length, to: after.length }]) {
+    if (pair.from < from || pair.to < to) continue;
+    for (const line of before.slice(from, pair.from)) put(line, '');
+    put('', after.slice(to, pair.to).join(''));
+    put(before[pair.from], after[pair.to]);
+    [from, to] = [pair.from + 1, pair.to + 1];
+  }
+  return parts;
+}
+
+function linesWithSameWord(before: readonly string[], after: readonly string[]) {
+  if (before.length === 0 || after.length === 0) return [];
+  if (before.length === 1 && after.length === 1)
+    return shareWord(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
+  const [one, other] = [before.map(firstWords), after.map(firstWords)];
+  const [fromLines, toLines] = [one, other].map((lines) =>
+    lines.flatMap((words, line) => words.map(() => line)),
+  );
+  return anchorsOf(one.flat(), other.flat()).map(({ from, to }) => ({
+    from: fromLines![from]!,
+    to: toLines![to]!,
+  }));
+}
+
+function firstWords(text: string): readonly string[] {
+  return wordsOf(text.slice(0, comparedLengthMax));
+}
+
+function shareWord(one: string, other: string): boolean {
+  const words = new Set(firstWords(one));
+  return firstWords(other).some((word) => words.has(word));
+}
+
+/**
+ * The lines of one side after those of the other. Undefined when they may be versions of each other.
+ * @param replaced the line before them, if several sides deleted it
+ */
+function mergeAdded(added: readonly string[], replaced: string | undefined): string | undefined {
+  if (added.length < 2) return added[0] ?? '';
+  const sorted = added.toSorted();
+  const distinct = sorted.filter((lines, at) => sorted[at + 1]?.startsWith(lines) !== true);
+  const lines = distinct.flatMap((each) => [...new Set(linesOf(each))]).filter((line) => line.trim() !== '');
+  const areLonger = replaced !== undefined && distinct.every((each) => hasLettersOf(each, replaced));
+  return distinct.length > 1 && (areLonger || new Set(lines).size < lines.length)
+    ? undefined
+    : distinct.join('');
+}
+
+/** Undefined when two different changes touch each other, without a space between their words. */
+function mergeLine(line: string, versions: readonly string[]): string | undefined {
+  if (new Set(versions).size < 2) return versions[0] ?? line;
+  const changes = versions.toSorted().flatMap((version) => wordDifferences(line, version));
+  const distinct = [
+    ...new Map(
+      changes.map((change) => [JSON.stringify([change.index, change.remove, change.insert]), change]),
+    ).values(),
+  ];
+  distinct.sort((a, b) => a.index - b.index || a.remove.length - b.remove.length);
+  return distinct.every((change, at) => at === 0 || areApart(distinct[at - 1]!, change))
+    ? applied(line, distinct)
+    : undefined;
+}
+
+function areApart(first: Difference, second: Difference): boolean {
+  if (second.index > first.index + first.remove.length) return true;
+  // Both may begin with the same change.
+  if (shareWord(first.insert, second.insert)) return false;
+  const parts = [first, second]
+    .flatMap(({ insert, remove }) => [insert, remove])
+    .filter((part) => part !== '');
+  return parts.every((part) => part.startsWith(' ')) || parts.every((part) => part.endsWith(' '));
 }

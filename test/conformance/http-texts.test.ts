@@ -2,10 +2,10 @@
 
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { emptyText, storedText } from '../../src/document/live-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, type World } from './live-world.ts';
+import { closeAll, open, openPages, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -78,6 +78,12 @@ function documentIn({ app, edit }: World) {
     put,
     opened,
     expectText,
+    conflicts: async (): Promise<readonly string[]> =>
+      (await send('GET', `${id}?conflicts=true`))._conflicts ?? [],
+    /** Opens the document again with the text of the editor that was closed. */
+    reconnect() {
+      editor = edit(id, { doc: editor!.doc });
+    },
     bulk: ({ _revisions, ...body }: Stored) => send('POST', '_bulk_docs', { docs: [{ ...body, _id: id }] }),
     remove: ({ _rev }: Stored) => send('DELETE', `${id}?rev=${_rev}`),
     /** Brings a child of the revision, as a device does. */
@@ -246,13 +252,51 @@ describe('a text', () => {
     expect((await document.get()).text.replaceAll(middle, '…')).toBe('A\nB\n…C\nD');
   });
 
-  it('is not there twice when its base was compacted before the merge', async () => {
+  it('is merged by its state when its base was compacted', async () => {
     const world = await openWith('text');
     const document = documentIn(world);
-    const before = await document.replicate({ text: 'milk\n\neggs\n' });
-    await document.replicate({ ...before, text: 'tea\nmilk\n\neggs\n' }, 'a');
+    await document.put({ text: 'milk\n\neggs\n' });
+    const before = await document.get();
+    await document.put({ ...before, text: 'tea\n\neggs\n' });
     await compact(world);
     await document.replicate({ ...before, text: 'milk\n\neggs\nham\n' }, 'b');
-    await document.expectText('tea\nmilk\n\neggs\nham\n');
+    await document.expectText('tea\n\neggs\nham\n');
+  });
+
+  it.each(['keep', 'text'] as const)(
+    'stays a conflict under the rule %s when nothing tells who deleted a line, and editors keep their side',
+    async (rule) => {
+      const world = await openWith(rule);
+      const document = documentIn(world);
+      const before = await document.replicate({ text: 'milk\neggs\n' });
+      await document.replicate({ ...before, text: 'eggs\n' }, 'a');
+      await compact(world);
+      await document.opened();
+      const other = await document.replicate({ ...before, text: 'milk\neggs\nham\n' }, 'b');
+      await document.typeBehind('eggs\n');
+      await document.typeBehind('eggs\n!');
+      expect(await document.conflicts()).toEqual([other._rev]);
+    },
+  );
+
+  it.each([
+    ['compaction', '', 'milk\neggs\n'],
+    ['compaction', 'hot ', 'milk\neggs\n'],
+    ['a write', 'hot ', 'milk\nham\n'],
+  ])('is there once when an editor returns after %s, and has typed %j', async (event, typed, text) => {
+    const world = await openWith('keep');
+    const document = documentIn(world);
+    await document.replicate({ ...(await document.replicate({ text: 'milk\n' })), text: 'milk\neggs\n' });
+    const editor = await document.opened();
+    document.close();
+    await world.pages.close();
+    editor.text.insert(0, typed);
+    if (event === 'a write') await document.put({ ...(await document.get()), text });
+    await compact(world);
+    const again = openPages(world.app.databases);
+    vi.spyOn(world.pages, 'join').mockImplementation((...asked) => again.join(...asked));
+    document.reconnect();
+    await expect.poll(async () => (await document.get()).yjs, soon).toBeDefined();
+    await document.typeBehind(typed + text);
   });
 });

@@ -6,8 +6,9 @@
 import { type Doc, getState, type Snapshot, type Transaction } from 'yjs';
 import { digest128 } from '../../client/sha256.ts';
 import { addVersion, textAt, versionsOf } from '../../document/live-history.ts';
-import { textWith, writeAs } from '../../document/live-text.ts';
+import { textWith } from '../../document/live-text.ts';
 import { historyName, type Span, sign, signaturesOf } from '../../document/signatures.ts';
+import { writeAs } from '../../document/text-states.ts';
 
 const stretchMs = 60_000;
 /** A longer deletion begins a stretch, so that the history has the deleted words even when they were just typed. */

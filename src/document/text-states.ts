@@ -1,0 +1,83 @@
+/** States of Yjs as sets of edits: what two of them share, what one has more, and edits that are the same on every node. */
+
+import { createDeleteSet, createSnapshot, type Doc, mergeDeleteSets, type Snapshot } from 'yjs';
+
+const hexDigitsOfClient = 8;
+const clientsMax = 2 ** 32;
+
+type Deletions = Snapshot['ds'];
+
+interface Range {
+  readonly clock: number;
+  readonly len: number;
+}
+
+/** The edits that both states have. */
+export function sharedBy(one: Snapshot, other: Snapshot): Snapshot {
+  const clocks = new Map<number, number>();
+  for (const [client, clock] of one.sv) {
+    const least = Math.min(clock, other.sv.get(client) ?? 0);
+    if (least > 0) clocks.set(client, least);
+  }
+  return createSnapshot(deletionsBeyond(one.ds, deletionsBeyond(one.ds, other.ds)), clocks);
+}
+
+/** The edits that any of these states has. */
+export function editsOfAll(states: readonly Snapshot[]): Snapshot {
+  const clocks = new Map<number, number>();
+  for (const { sv } of states)
+    for (const [client, clock] of sv) clocks.set(client, Math.max(clock, clocks.get(client) ?? 0));
+  // Yjs may change the ranges that it merges, so it gets copies.
+  return createSnapshot(
+    mergeDeleteSets(states.map(({ ds }) => deletionsBeyond(ds, createDeleteSet()))),
+    clocks,
+  );
+}
+
+/** The authors and deletions by which a state is ahead of the known one. Undefined when there are none. */
+export function editsBeyond({ ds, sv }: Snapshot, known: Snapshot): Snapshot | undefined {
+  const clocks = new Map([...sv].filter(([client, clock]) => clock > (known.sv.get(client) ?? 0)));
+  const deletions = deletionsBeyond(ds, known.ds);
+  return clocks.size === 0 && deletions.clients.size === 0 ? undefined : createSnapshot(deletions, clocks);
+}
+
+function deletionsBeyond(all: Deletions, known: Deletions): Deletions {
+  const deletions = createDeleteSet();
+  for (const [client, ranges] of all.clients) {
+    const left = without(ranges, known.clients.get(client) ?? []);
+    if (left.length > 0) deletions.clients.set(client, left);
+  }
+  return deletions;
+}
+
+/** Takes ranges away from others. Both lists are in order, and the ranges of one list do not overlap. */
+function without(ranges: readonly Range[], taken: readonly Range[]): Range[] {
+  const left: Range[] = [];
+  let next = 0;
+  for (const { clock, len } of ranges) {
+    const end = clock + len;
+    let at = clock;
+    for (let other = taken[next]; other !== undefined && other.clock < end; other = taken[++next]) {
+      if (other.clock > at) left.push({ clock: at, len: other.clock - at });
+      at = Math.max(at, other.clock + other.len);
+      if (at > end) break;
+    }
+    if (at < end) left.push({ clock: at, len: end - at });
+  }
+  return left;
+}
+
+/** Writes into the document as an author whose number follows from these hex digits, so that every node writes the same. */
+export function writeAs(doc: Doc, digits: string, write: () => void): void {
+  const own = doc.clientID;
+  doc.clientID = freeClient(doc, digits);
+  doc.transact(write);
+  doc.clientID = own;
+}
+
+/** A number by which Yjs knows the author of an edit, and which no edit of this text has yet. */
+function freeClient(doc: Doc, made: string): number {
+  let client = Number.parseInt(made.slice(0, hexDigitsOfClient), 16);
+  while (doc.store.clients.has(client)) client = (client + 1) % clientsMax;
+  return client;
+}
