@@ -91,6 +91,14 @@ export async function ensureDatabase(url: string, settings: string): Promise<voi
   }
 }
 
+/** The memos need merged texts. A directory of an earlier release has their database with the rule `merge`. */
+export async function mergeTextsIn(url: string): Promise<void> {
+  const { replication } = (await request('GET', url)).body as { replication?: { resolver?: string } };
+  if (replication?.resolver !== 'merge') return;
+  const { status, body } = await request('PUT', `${url}/_replication`, { resolver: 'text' });
+  if (status >= 300) throw cannot(`change the rule of ${url}`, body);
+}
+
 /** The number of documents that are not deleted; undefined when the node does not answer. */
 export async function documentCount(databaseUrl: string): Promise<number | undefined> {
   try {

@@ -57,22 +57,19 @@ test('only the start page of this machine learns the invitation', async () => {
 
 test('the nodes answer the pages of an invited browser, and nobody else', async () => {
   expect((await fetch(invitation, { redirect: 'manual' })).headers.get('set-cookie')).toContain(cookie);
-  expect(await statusOf(shared, '/nodes/n1/_all_dbs', { cookie, origin: shared })).toBe(200);
-  expect(await statusOf(shared, '/join/0a1c')).toBe(403);
-  for (const headers of [{}, { cookie: 'TercetShare=0a1c' }, { cookie, origin: 'http://elsewhere.test' }]) {
-    expect(await statusOf(shared, '/nodes/n1/_all_dbs', headers)).toBe(403);
+  expect(await statusOf(shared, '/nodes.json', { cookie })).toBe(200);
+  expect(await statusOf(shared, '/nodes/0a1b/n1/_all_dbs')).toBe(200);
+  for (const path of ['/join/0a1c', '/nodes.json', '/nodes/0a1c/n1/_all_dbs', '/nodes/n1/_all_dbs']) {
+    expect(await statusOf(shared, path, { cookie: 'TercetShare=0a1c' })).toBe(403);
   }
-  await expect(statusOf(shared, '/nodes/n2/', { cookie })).rejects.toThrow('socket hang up');
+  await expect(statusOf(shared, '/nodes/0a1b/n2/')).rejects.toThrow('socket hang up');
 });
 
 test('live editing needs the invitation, too', async () => {
-  await fetch(`${shared}/nodes/n1/wiki?strategy=multi-leader&resolver=text`, {
-    method: 'PUT',
-    headers: { cookie },
-  });
-  const url = `${shared}/nodes/n1/wiki/_collaborate/page`;
-  await expect(once(new WebSocket(url), 'open')).rejects.toThrow('403');
-  const socket = new WebSocket(url, { headers: { cookie } });
+  await fetch(`${shared}/nodes/0a1b/n1/wiki?strategy=multi-leader&resolver=text`, { method: 'PUT' });
+  const open = (key: string) => new WebSocket(`${shared}/nodes/${key}/n1/wiki/_collaborate/page`);
+  await expect(once(open('0a1c'), 'open')).rejects.toThrow('403');
+  const socket = open('0a1b');
   await once(socket, 'message');
   socket.close(1000);
   expect((await once(socket, 'close'))[0]).toBe(1000);

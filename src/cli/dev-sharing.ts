@@ -1,8 +1,9 @@
 /**
  * `tercet dev --share ADDRESS`: the apps for phones in the same network.
  *
- * Everybody is admin on these nodes, so they stay on loopback. This server passes `/nodes/NAME/…` on to them, and only for a
- * browser that has opened the invitation: a link with a key, which becomes a cookie.
+ * Everybody is admin on these nodes, so they stay on loopback. This server passes `/nodes/KEY/NAME/…` on to them. The key is
+ * in the path, because a device sends no cookies while nobody is signed in. A browser gets the pages and these paths after it
+ * has opened the invitation, `/join/KEY`.
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
@@ -46,7 +47,7 @@ export async function shareApps(sharing: Sharing): Promise<string> {
   const server = createServer((request, response) => answer(request, response, sharing));
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy()).unshift(head);
-    const onward = isInvited(request, key) ? toNode(request, sharing) : undefined;
+    const onward = toNode(request, sharing);
     if (onward === undefined) socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
     else passSocket(socket, onward);
   });
@@ -55,6 +56,8 @@ export async function shareApps(sharing: Sharing): Promise<string> {
 }
 
 function answer(request: IncomingMessage, response: ServerResponse, sharing: Sharing): void {
+  const onward = toNode(request, sharing);
+  if (onward !== undefined) return passRequest(response, onward);
   const { key, directory, nodes } = sharing;
   const path = pathOf(request);
   if (isSame(path, `/join/${key}`)) {
@@ -68,17 +71,14 @@ function answer(request: IncomingMessage, response: ServerResponse, sharing: Sha
     response.writeHead(403, { 'Content-Type': 'text/plain; charset=utf-8' }).end(uninvited);
     return;
   }
-  const onward = toNode(request, sharing);
-  if (onward !== undefined) return passRequest(response, onward);
   void sendAppFile(response, {
     directory,
-    nodes: nodes.map(({ name }) => ({ name, url: `/nodes/${name}` })),
+    nodes: nodes.map(({ name }) => ({ name, url: `/nodes/${key}/${name}` })),
   });
 }
 
-function isInvited({ headers: { cookie = '', origin, host } }: IncomingMessage, key: string): boolean {
-  const isOwnPage = origin === undefined || origin === `http://${host}`;
-  return isOwnPage && isSame(/\bTercetShare=(\w+)/.exec(cookie)?.[1] ?? '', key);
+function isInvited({ headers: { cookie = '' } }: IncomingMessage, key: string): boolean {
+  return isSame(/\bTercetShare=(\w+)/.exec(cookie)?.[1] ?? '', key);
 }
 
 function isSame(given: string, secret: string): boolean {
@@ -88,9 +88,10 @@ function isSame(given: string, secret: string): boolean {
 
 function toNode(
   { url = '', method, headers }: IncomingMessage,
-  { nodes }: Sharing,
+  { nodes, key }: Sharing,
 ): ClientRequest | undefined {
-  const [, name, path] = /^\/nodes\/(\w+)(\/[!-~]*)$/.exec(url) ?? [];
+  const [, given = '', name, path] = /^\/nodes\/(\w+)\/(\w+)(\/[!-~]*)$/.exec(url) ?? [];
+  if (!isSame(given, key)) return undefined;
   const node = nodes.find((each) => each.name === name);
   const { host: _host, origin: _origin, ...passed } = headers;
   return node && send(node.url, { method, path, headers: passed });

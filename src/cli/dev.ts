@@ -28,6 +28,7 @@ import {
   ledgerEntries,
   loadCalendar,
   loadWiki,
+  mergeTextsIn,
   prepareCarts,
   prepareLedger,
   readCalendar,
@@ -145,7 +146,10 @@ async function run(options: DevOptions, started: Promise<DevNode>[], progress: P
   const filled = await fillAndEqualise(nodes, progress);
   progress.show('Waiting for a leader…');
   const leader = await prepareLedger(nodes[0]!.url);
-  if (leader !== undefined) await prepareCarts(nodes[0]!.url, nodes.length);
+  if (leader !== undefined) {
+    await prepareCarts(nodes[0]!.url, nodes.length);
+    await mergeTextsIn(`${nodes[0]!.url}/notes`);
+  }
   const databases = [...filled, ledgerText(leader), ...cartsText(leader, nodes.length)];
   const pages = await startApps(options, nodes, directory);
   progress.print(`\nTercet is running.\n`);
