@@ -6,6 +6,7 @@ import { ConflictError, type DatabaseOptions, type Doc } from 'tercet/device';
 import { type Clash, clashOf } from './clashes.ts';
 import { tercet } from './device.ts';
 import { type Edits, withEdit } from './person.ts';
+import { takeOver } from './take-over.ts';
 
 export type Edited<T> = T & { readonly edited?: Edits };
 export type Stored<T> = Doc<Edited<T>>;
@@ -47,6 +48,7 @@ export function openCollection<T extends object>(name: string, options: Database
   database.subscribe(() => {
     sync.value = database.sync;
   });
+  void takeOver(name, database);
   void followDocuments();
   void followConflicts();
   return {

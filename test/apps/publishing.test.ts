@@ -1,0 +1,110 @@
+/** How the apps reach people: on a phone in the same network, in a new version, and with the data of their PouchDB. */
+
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { serveApps } from '../../src/cli/dev-apps.ts';
+import { shareApps } from '../../src/cli/dev-sharing.ts';
+import { root } from '../end-to-end/build.ts';
+import { freePorts } from '../ports.ts';
+import { inspect } from './inspect.ts';
+import { openStage, phone } from './stage.ts';
+import { press, typeAt } from './typing.ts';
+
+const stage = openStage();
+const nodeList = async () =>
+  (await (await fetch(`${stage.url}/nodes.json`)).json()) as { name: string; url: string }[];
+const stored = async (database: string) =>
+  JSON.stringify(await stage.request('GET', `/${database}/_all_docs?include_docs=true`));
+
+test('edits that PouchDB has not sent arrive, and merge with those made meanwhile', async () => {
+  await stage.request('PUT', '/notes?strategy=multi-leader&resolver=merge');
+  const notes = stage.admin.database('notes');
+  await notes.bulk(['changed', 'deleted', 'untouched'].map((_id) => ({ _id, title: _id, text: '' })));
+  const page = await stage.visit('wiki');
+  await page.addScriptTag({
+    content: await readFile(createRequire(import.meta.url).resolve('pouchdb/dist/pouchdb.min.js'), 'utf8'),
+  });
+  await page.evaluate(`(async () => {
+    const old = new PouchDB('notes');
+    await old.replicate.from('${(await nodeList())[0]!.url}/notes');
+    const edited = { [localStorage.device]: { by: 'Anna', at: new Date().toISOString() } };
+    for (const text of ['on the', 'on the train']) await old.put({ ...(await old.get('changed')), text, edited });
+    const _attachments = { map: { content_type: 'text/plain', data: btoa('north') } };
+    await old.put({ _id: 'new::one', title: '새 메모', edited, _attachments });
+    await old.remove(await old.get('deleted'));
+  })()`);
+  await notes.put({ ...(await notes.get('changed'))!, colour: 'green' });
+  await page.goto(`${stage.url}/memo/`);
+  for (const text of ['새 메모', 'on the train', 'untouched']) await page.getByText(text).waitFor();
+  await expect
+    .poll(() => page.evaluate('indexedDB.databases().then(JSON.stringify)'))
+    .not.toContain('_pouch_notes');
+  await expect
+    .poll(() => notes.get('changed'))
+    .toMatchObject({ text: expect.stringContaining('on the train'), colour: 'green' });
+  expect(await notes.get('new::one')).toMatchObject({
+    title: '새 메모',
+    _attachments: { map: { length: 5 } },
+  });
+  expect(await notes.get('deleted')).toBeUndefined();
+});
+
+test('the start page invites a phone, which writes in all apps without a secure context', async () => {
+  const [port, second] = (await freePorts(2)) as [number, number];
+  const served = { directory: join(root, 'dist', 'examples'), nodes: await nodeList() };
+  const invitation = await shareApps({ ...served, port: second, address: '127.0.0.1', key: 'c0de' });
+  await serveApps({ ...served, port, invitation });
+  const page = await stage.visit('calendar', { viewport: phone });
+  await page.goto(`http://127.0.0.1:${port}`);
+  const link = await page.getByRole('code').innerText();
+  expect(await inspect(page, 'start/page')).toEqual([]);
+  for (const [app, button, database] of [
+    ['Calendar', 'New event', 'calendar'],
+    ['Memo', 'New memo', 'notes'],
+    ['Wiki', 'Edit', 'wiki'],
+  ] as const) {
+    await page.goto(link.replace('127.0.0.1', 'phone.test'));
+    await page.getByRole('link', { name: app }).click();
+    await press(page, button);
+    expect(await page.evaluate('isSecureContext')).toBe(false);
+    await (app === 'Calendar' ? page.keyboard.type('By phone\n') : typeAt(page, 'End', 'By phone'));
+    await expect.poll(() => stored(database)).toContain('By phone');
+  }
+}, 60_000);
+
+test('a new version reaches a browser that caches the old page, and starts offline', async () => {
+  let version = 'first';
+  const server = createServer(async (request, response) => {
+    const file = await fetch(stage.url + request.url);
+    const text = (await file.text())
+      .replace('<body', `<body id="${version}"`)
+      .replace("const version = '", `$&${version}`);
+    response
+      .writeHead(file.status, {
+        'Content-Type': file.headers.get('content-type')!,
+        'Cache-Control': 'max-age=3600',
+      })
+      .end(text);
+  });
+  const [port] = await freePorts(1);
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const page = await stage.visit('calendar', { viewport: phone });
+  await page.goto(`http://127.0.0.1:${port}/calendar/`);
+  await page.waitForFunction('navigator.serviceWorker.controller');
+  version = 'second';
+  const reload = page.getByRole('button', { name: 'Reload' });
+  // The app's first look for a new version may still be on its way, and the browser joins a second one to it.
+  await expect
+    .poll(() =>
+      page.evaluate("document.dispatchEvent(new Event('visibilitychange'))").then(() => reload.isVisible()),
+    )
+    .toBe(true);
+  server.close().closeAllConnections();
+  await reload.click();
+  await page.locator('#second').getByRole('button', { name: 'New event' }).waitFor();
+});
