@@ -3,173 +3,155 @@
 import '../shared/style.css';
 import './calendar.css';
 import { computed, signal } from '@preact/signals';
-import { CalendarDays, Plus } from 'lucide-preact';
-import { useRef } from 'preact/hooks';
-import { openCollection, type Stored } from '../shared/collection.ts';
-import { Dialog } from '../shared/dialog.tsx';
+import { CalendarDays, ChevronLeft, ChevronRight, Plus } from 'lucide-preact';
+import { usePermission } from '../shared/collection.ts';
 import { Frame, startApp } from '../shared/frame.tsx';
+import { IconButton } from '../shared/icon-button.tsx';
 import { language } from '../shared/language.ts';
+import { ReadOnly } from '../shared/notices.tsx';
 import { SearchField } from '../shared/search.tsx';
-import type { Shown } from '../shared/shown.ts';
+import { chooseDay, chosenDay, itemsWithin, now, search, today } from './agenda.ts';
 import { chooseCountry, countriesIn, country } from './countries.ts';
-import {
-  type Colour,
-  describeWhen,
-  type Entry,
-  endsOf,
-  type Holiday,
-  isEvent,
-  localTime,
-  titleOf,
-} from './entries.ts';
-import { EventDialog, type OpenEvent } from './event-dialog.tsx';
-import { Grid } from './grid.tsx';
+import { calendar } from './database.ts';
+import { format, shown } from './describe.ts';
+import { touches } from './events/occurrences.ts';
+import { addDays, addMinutes, addMonths, type Days, monthOf, wholeWeeks } from './events/times.ts';
+import { EventDialog, UnsavedForms } from './form/event-dialog.tsx';
+import { Choice } from './form/fields.tsx';
+import { openForm, openNew } from './form/forms.ts';
+import { IcsFiles } from './ics/files.tsx';
+import { Reminders } from './reminders.tsx';
+import { DayList } from './views/day-list.tsx';
+import { Grid } from './views/grid.tsx';
+import { SmallMonth } from './views/small-month.tsx';
 import { words } from './words.ts';
 
-// The database has ten thousand holidays. This browser needs those of one country.
-const selector = { $or: [{ kind: 'event' }, { kind: 'holiday', country }] };
-const replica = openCollection<Entry>('calendar', { selector });
-const entries = computed(() =>
-  [...replica.documents.value.values()].filter(
-    (entry) => entry.kind === 'event' || entry.country === country,
-  ),
-);
-const search = signal('');
-const openEvent = signal<OpenEvent | undefined>(undefined);
-const openHoliday = signal<Holiday | undefined>(undefined);
-const foundMax = 50;
+const views = ['month', 'week', 'list'] as const;
+const view = signal<(typeof views)[number]>('month');
+const query = signal('');
+const countries = computed(() => countriesIn(language.value));
 
-function startEvent(when: string): void {
-  openEvent.value = { kind: 'event', title: '', when };
-}
+const narrow = matchMedia('(max-width: 860px)');
+const isNarrow = signal(narrow.matches);
+narrow.addEventListener('change', ({ matches }) => {
+  isNarrow.value = matches;
+});
 
-function open(id: string): void {
-  const entry = replica.documents.value.find(({ _id }) => _id === id);
-  if (entry === undefined) return;
-  if (isEvent(entry)) openEvent.value = entry;
-  else openHoliday.value = entry as Stored<Holiday>;
-}
+const firstOfMonth = computed(() => monthOf(chosenDay.value)[0]);
+const reader = computed(() => itemsWithin(wholeWeeks(monthOf(firstOfMonth.value))));
+const items = computed(() => reader.value());
 
-async function move(id: string, when: string): Promise<void> {
-  const entry = replica.documents.value.find(({ _id }) => _id === id);
-  if (entry !== undefined) await replica.save(entry, { when });
-}
-
-function startNow(): void {
-  const start = new Date();
-  start.setHours(start.getHours() + 1, 0);
-  const end = new Date(start);
-  end.setHours(end.getHours() + 1);
-  startEvent(`${localTime(start)}/${localTime(end)}`);
-}
-
-function shown(): Shown<Entry> {
-  const { title, when, place, note, colour, colours } = words();
-  return {
-    title: titleOf,
-    fields: {
-      title: { label: title, input: 'text' },
-      when: { label: when, input: 'choice', text: (value) => (value ? describeWhen(String(value)) : '') },
-      place: { label: place, input: 'text' },
-      note: { label: note, input: 'long' },
-      colour: { label: colour, input: 'choice', text: (value) => colours[(value ?? 'blue') as Colour] },
-    },
-  };
+/** The next full hour today, and the morning of any other day. */
+function suggestedTime(): string {
+  const day = chosenDay.peek();
+  const start = day === today.peek() ? addMinutes(`${now.peek().slice(0, 14)}00`, 60) : `${day}T09:00`;
+  return `${start}/${addMinutes(start, 60)}`;
 }
 
 function App() {
+  const refusal = usePermission(calendar, { kind: 'event', title: words().add, when: suggestedTime() });
+  const mayWrite = refusal === undefined;
+  const settings = (
+    <>
+      <Choice label={words().holidays} value={country} options={countries.value} onChange={chooseCountry} />
+      <IcsFiles mayWrite={mayWrite} />
+    </>
+  );
   return (
     <Frame
       title={words().app}
       icon={CalendarDays}
-      collections={[replica]}
+      collections={[calendar]}
       shown={shown()}
-      settings={<CountryChoice />}
+      settings={settings}
     >
       <div class="calendar">
-        <div class="find">
-          <SearchField label={words().search} text={search} />
-          <button type="button" class="main" onClick={startNow}>
-            <Plus aria-hidden="true" /> {words().add}
-          </button>
+        <div class="notices">
+          <ReadOnly reason={refusal} />
+          <Reminders />
+          <UnsavedForms />
         </div>
-        {search.value.trim() !== '' && <Found />}
-        <Grid
-          entries={entries.value}
-          onNew={startEvent}
-          onOpen={open}
-          onMove={(id, when) => void move(id, when)}
-        />
+        <Tools mayWrite={mayWrite} />
+        <div class="days">
+          <View mayWrite={mayWrite} />
+        </div>
       </div>
-      {openEvent.value !== undefined && (
-        <EventDialog
-          replica={replica}
-          event={openEvent.value}
-          onClose={() => {
-            openEvent.value = undefined;
-          }}
-        />
-      )}
-      {openHoliday.value !== undefined && <HolidayDialog holiday={openHoliday.value} />}
+      <OpenEvent />
     </Frame>
   );
 }
 
-function Found() {
-  const wanted = search.value.normalize().toLowerCase().trim();
-  const textOf = (entry: Entry) =>
-    entry.kind === 'event'
-      ? `${entry.title} ${entry.place ?? ''} ${entry.note ?? ''}`
-      : Object.values(entry.name).join(' ');
-  const found = entries.value
-    .filter((entry) => textOf(entry).normalize().toLowerCase().includes(wanted))
-    .toSorted((one, other) => endsOf(one)[0].localeCompare(endsOf(other)[0]))
-    .slice(0, foundMax);
+function OpenEvent() {
+  return openForm.value && <EventDialog key={openForm.value.key} form={openForm.value} />;
+}
+
+function Tools({ mayWrite }: { readonly mayWrite: boolean }) {
+  const day = chosenDay.value;
+  const turn = (step: number) =>
+    chooseDay(view.value === 'week' ? addDays(day, 7 * step) : addMonths(day, step));
   return (
-    <ul class="found">
-      {found.length === 0 && <li class="quiet">{words().notFound}</li>}
-      {found.map((entry) => (
-        <li key={entry._id}>
-          <button type="button" class="plain" onClick={() => open(entry._id)}>
-            <strong>{titleOf(entry)}</strong> <small>{describeWhen(endsOf(entry).join('/'))}</small>
+    <div class="tools">
+      <div>
+        <h2 aria-live="polite">{format(day, { year: 'numeric', month: 'long' })}</h2>
+        <IconButton icon={ChevronLeft} label={words().previous} onClick={() => turn(-1)} />
+        <IconButton icon={ChevronRight} label={words().next} onClick={() => turn(1)} />
+        <button type="button" onClick={() => chooseDay(today.value)}>
+          {words().today}
+        </button>
+      </div>
+      <div>
+        <fieldset class="views">
+          <legend>{words().view}</legend>
+          {views.map((name) => (
+            <button
+              key={name}
+              type="button"
+              aria-pressed={name === view.value}
+              onClick={() => {
+                view.value = name;
+                query.value = '';
+              }}
+            >
+              {words().views[name]}
+            </button>
+          ))}
+        </fieldset>
+        <SearchField label={words().search} text={query} />
+        {mayWrite && (
+          <button type="button" class="main" onClick={() => openNew(suggestedTime())}>
+            <Plus aria-hidden="true" /> {words().add}
           </button>
-        </li>
-      ))}
-    </ul>
+        )}
+      </div>
+    </div>
   );
 }
 
-function HolidayDialog({ holiday }: { readonly holiday: Holiday }) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  return (
-    <Dialog
-      title={titleOf(holiday)}
-      reference={dialog}
-      isOpen
-      onClose={() => {
-        openHoliday.value = undefined;
-      }}
-    >
-      <p>{describeWhen(endsOf(holiday).join('/'))}</p>
-      <p class="quiet">
-        {words().holiday}: {new Intl.DisplayNames(language.value, { type: 'region' }).of(holiday.country)}
-      </p>
-    </Dialog>
+function View({ mayWrite }: { readonly mayWrite: boolean }) {
+  const day = chosenDay.value;
+  const listOf = (days: Days) => (
+    <DayList
+      key={days[0]}
+      items={items.value.filter(({ local }) => touches(local, days))}
+      from={days[0]}
+      empty={calendar.isLoaded.value ? words().nothing : ''}
+    />
   );
-}
-
-function CountryChoice() {
+  if (query.value.trim() !== '') return <DayList items={search(query.value)} empty={words().notFound} />;
+  if (view.value === 'list') return listOf(monthOf(day));
+  // A phone has room for one of the two.
   return (
-    <label>
-      {words().holidays}
-      <select value={country} onChange={({ currentTarget }) => chooseCountry(currentTarget.value)}>
-        {countriesIn(language.value).map(([code, name]) => (
-          <option key={code} value={code}>
-            {name}
-          </option>
-        ))}
-      </select>
-    </label>
+    <>
+      {(!isNarrow.value || view.value === 'month') && (
+        <div class="side">
+          <SmallMonth items={items.value} />
+          {listOf([day, day])}
+        </div>
+      )}
+      {(!isNarrow.value || view.value === 'week') && (
+        <Grid view={view.value} day={day} items={items.value} mayWrite={mayWrite} />
+      )}
+    </>
   );
 }
 

@@ -1,0 +1,105 @@
+/** Finds the occurrences that the views show, in the time of this device. */
+
+import { computed, signal } from '@preact/signals';
+import { matcher } from '../shared/search.tsx';
+import { country } from './countries.ts';
+import { calendar, isStored } from './database.ts';
+import { titleOf } from './describe.ts';
+import type { CalendarEvent, Details, Holiday } from './events/event.ts';
+import { type Occurrence, occurrenceOn, occurrencesWithin } from './events/occurrences.ts';
+import { addDays, type Days, dayOf, deviceZone, localTime, minuteMs } from './events/times.ts';
+
+export interface Item extends Occurrence {
+  /** A holiday has the shape of an event, but no id. */
+  readonly event: CalendarEvent & { readonly type?: Holiday['type'] };
+}
+
+export const now = signal(localTime(new Date()));
+export const today = computed(() => dayOf(now.value));
+export const chosenDay = signal(today.value);
+
+let timer: ReturnType<typeof setTimeout>;
+function tick(): void {
+  now.value = localTime(new Date());
+  clearTimeout(timer);
+  timer = setTimeout(tick, minuteMs - (Date.now() % minuteMs));
+}
+tick();
+// Phones stop the timers of a hidden page.
+document.addEventListener('visibilitychange', tick);
+
+export function chooseDay(day: string): void {
+  chosenDay.value = day;
+}
+
+const events = computed(() =>
+  calendar.documents.value.flatMap((entry): Item['event'][] => {
+    if (entry.kind === 'event') return [entry];
+    if (entry.country !== country) return [];
+    const when = `${entry.date}/${addDays(entry.date, entry.days - 1)}`;
+    return [{ kind: 'event', title: titleOf(entry), when, type: entry.type }];
+  }),
+);
+
+export const keyOf = ({ event, day }: Item) => `${isStored(event) ? event._id : event.title} ${day}`;
+export const toneOf = ({ event, colour = 'blue' }: Item) => (event.type ? `holiday ${event.type}` : colour);
+const compare = (one: string, other: string) => Number(one > other) - Number(one < other);
+
+/** Another program may have written an event that makes no sense. The calendar still shows all others. */
+function itemsOf(
+  event: CalendarEvent,
+  find: (event: CalendarEvent) => readonly Occurrence[],
+): readonly Item[] {
+  try {
+    return find(event).map((occurrence) => ({ ...occurrence, event }));
+  } catch (error) {
+    console.error('The calendar cannot show this event.', event, error);
+    return [];
+  }
+}
+
+/** Gives a reader of the items on these days. After an edit it works out the changed event alone. */
+export function itemsWithin(days: Days, isWanted = (_event: CalendarEvent) => true): () => readonly Item[] {
+  const find = occurrencesWithin(days, deviceZone);
+  const known = new WeakMap<CalendarEvent, readonly Item[]>();
+  const remembered = (event: CalendarEvent) =>
+    known.get(event) ?? known.set(event, itemsOf(event, find)).get(event)!;
+  return () =>
+    events.value
+      .filter(isWanted)
+      .flatMap(remembered)
+      .sort((one, other) => compare(one.local, other.local));
+}
+
+const foundMax = 100;
+
+/** One occurrence of each event with these words: the coming ones, and then the past from today backwards. */
+export function search(query: string): readonly Item[] {
+  const matches = matcher(query);
+  const isFound = ({ title = '', place = '', note = '' }: Partial<Details>) =>
+    matches(`${title} ${place} ${note}`);
+  const foundDay = (event: CalendarEvent) =>
+    Object.entries(event.exceptions ?? {}).find(([, own]) => own !== 'deleted' && isFound(own))?.[0];
+  const ahead = [7, 366].map((days) =>
+    occurrencesWithin([today.value, addDays(today.value, days)], deviceZone),
+  );
+  const best = (event: CalendarEvent) => {
+    for (const find of event.repeat ? ahead : []) {
+      const next = find(event).find(isFound);
+      if (next) return [next];
+    }
+    return [occurrenceOn(event, foundDay(event) ?? dayOf(event.when), deviceZone)];
+  };
+  const found = events.value.filter((event) => isFound(event) || foundDay(event));
+  const nearest = nearestFirst(found, ({ when, repeat }) => (repeat ? today.value : when)).slice(0, foundMax);
+  return nearestFirst(
+    nearest.flatMap((event) => itemsOf(event, best)),
+    ({ local }) => local,
+  );
+}
+
+function nearestFirst<T>(all: readonly T[], timeOf: (each: T) => string): readonly T[] {
+  const sorted = all.toSorted((one, other) => compare(timeOf(one), timeOf(other)));
+  const past = sorted.findLastIndex((each) => timeOf(each) < today.value) + 1;
+  return [...sorted.slice(past), ...sorted.slice(0, past).reverse()];
+}

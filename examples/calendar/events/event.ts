@@ -1,0 +1,56 @@
+/** The documents of the calendar's database: events that people write, and public holidays. */
+
+export const colours = ['blue', 'green', 'orange', 'purple'] as const;
+export type Colour = (typeof colours)[number];
+
+/** The members in which one occurrence of a series may differ from the others. */
+export interface Details {
+  readonly title: string;
+  /**
+   * First and last moment: `2026-12-24T18:00/2026-12-24T21:00`, or the first and the last day: `2026-12-24/2026-12-26`. This
+   * is one field, so two people who move an event do not make a time that neither of them chose.
+   */
+  readonly when: string;
+  /** The time zone of `when`, such as `Asia/Seoul`. Without one, 18:00 is 18:00 everywhere. */
+  readonly zone?: string;
+  readonly place?: string;
+  readonly note?: string;
+  readonly colour?: Colour;
+  /** Minutes before the start. An event of whole days starts at midnight. */
+  readonly reminders?: readonly number[];
+}
+
+/**
+ * By the day on which the rule puts the occurrence. Any other key adds an occurrence. The database merges objects member by
+ * member, so two people can change two occurrences offline.
+ */
+export type Exceptions = Readonly<Record<string, Partial<Details> | 'deleted'>>;
+
+export interface CalendarEvent extends Details {
+  readonly kind: 'event';
+  /** A rule of RFC 5545 that chooses days: `FREQ=WEEKLY;BYDAY=MO,TH;UNTIL=20270630`. */
+  readonly repeat?: string;
+  readonly exceptions?: Exceptions;
+}
+
+export interface Holiday {
+  readonly kind: 'holiday';
+  /** `YYYY-MM-DD`. */
+  readonly date: string;
+  readonly days: number;
+  readonly country: string;
+  /** By language. */
+  readonly name: Readonly<Record<string, string>>;
+  readonly type: 'public' | 'bank' | 'observance' | 'optional' | 'school';
+}
+
+export type Entry = CalendarEvent | Holiday;
+
+/** The members of `after` that differ from `before`. A missing member equals an empty one. */
+export function differences<T extends object>(before: T, after: Partial<T>): Partial<T> {
+  const textOf = (value: unknown) => JSON.stringify(String(value ?? '') && value);
+  const changed = Object.entries(after).filter(
+    ([name, value]) => textOf(value) !== textOf(before[name as keyof T]),
+  );
+  return Object.fromEntries(changed) as Partial<T>;
+}

@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest';
+import type { CalendarEvent } from './event.ts';
+import { occurrencesWithin } from './occurrences.ts';
+import { type Changes, change, remove, type Scope, scopesOf } from './series.ts';
+import type { Days } from './times.ts';
+
+const choir: CalendarEvent = {
+  kind: 'event',
+  title: 'Choir',
+  when: '2027-03-01T20:00/2027-03-01T21:00',
+  zone: 'Asia/Seoul',
+  repeat: 'FREQ=WEEKLY;BYDAY=MO;COUNT=5',
+  exceptions: { '2027-03-15': 'deleted', '2027-03-22': { title: 'Concert' } },
+};
+
+function seen(
+  events: readonly CalendarEvent[],
+  zone = 'Asia/Seoul',
+  days: Days = ['2027-01-01', '2027-12-31'],
+): string {
+  return events
+    .flatMap(occurrencesWithin(days, zone))
+    .map(({ local, title }) => `${local.slice(5, 16)} ${title}`)
+    .sort()
+    .join(', ');
+}
+
+test('a series keeps the time of its zone when the clocks of the viewer change', () => {
+  expect(seen([choir], 'America/New_York')).toBe(
+    '03-01T06:00 Choir, 03-08T06:00 Choir, 03-22T07:00 Concert, 03-29T07:00 Choir',
+  );
+});
+
+test('a series comes on the day that lacks its hour', () => {
+  const night = { ...choir, zone: 'America/New_York', when: '2027-03-13T02:30/2027-03-13T04:00' };
+  expect(seen([{ ...night, repeat: 'FREQ=DAILY;COUNT=3', exceptions: {} }], 'UTC')).toBe(
+    '03-13T07:30 Choir, 03-14T07:30 Choir, 03-15T06:30 Choir',
+  );
+});
+
+test('a day shows what began earlier or was moved to it, but not what ended at its midnight', () => {
+  const events: CalendarEvent[] = [
+    { kind: 'event', title: 'Camp', when: '1990-05-20T10:00/1990-06-02T10:00', repeat: 'FREQ=YEARLY' },
+    { kind: 'event', title: 'Party', when: '2027-05-31T20:00/2027-06-01T00:00' },
+    { ...choir, exceptions: { '2027-03-08': { when: '2027-06-01T20:00/2027-06-01T21:00' } } },
+  ];
+  expect(seen(events, 'Asia/Seoul', ['2027-06-01', '2027-06-01'])).toBe(
+    '05-20T10:00 Camp, 06-01T20:00 Choir',
+  );
+});
+
+const earlier = { when: '2027-03-08T19:00/2027-03-08T20:00' };
+const tuesday = { when: '2027-03-09T20:00/2027-03-09T21:00' };
+
+test.each<[Scope, Changes, string]>([
+  ['this', tuesday, '03-01T20:00 Choir, 03-09T20:00 Choir, 03-22T20:00 Concert, 03-29T20:00 Choir'],
+  ['following', tuesday, '03-01T20:00 Choir, 03-09T20:00 Choir, 03-23T20:00 Concert, 03-30T20:00 Choir'],
+  ['following', { repeat: '' }, '03-01T20:00 Choir, 03-08T20:00 Choir'],
+  ['all', earlier, '03-01T19:00 Choir, 03-08T19:00 Choir, 03-22T19:00 Concert, 03-29T19:00 Choir'],
+  ['all', { title: 'Band' }, '03-01T20:00 Band, 03-08T20:00 Band, 03-22T20:00 Concert, 03-29T20:00 Band'],
+  ['all', { repeat: 'FREQ=WEEKLY;BYDAY=MO;UNTIL=20270308' }, '03-01T20:00 Choir, 03-08T20:00 Choir'],
+])('the second occurrence changes for "%s": %j', (scope, changes, expected) => {
+  const edit = { event: choir, day: '2027-03-08', changes };
+  const { members, added } = change(edit, scope);
+  expect(scopesOf(edit)).toContain(scope);
+  expect(seen([{ ...choir, ...members }, ...(added ? [added] : [])])).toBe(expected);
+});
+
+test('a change for all reaches the exception at which it is made', () => {
+  const { members } = change({ event: choir, day: '2027-03-22', changes: { title: 'Band' } }, 'all');
+  expect(seen([{ ...choir, ...members }])).toContain('03-22T20:00 Band');
+});
+
+test('deleting the following occurrences deletes their exceptions, too', () => {
+  const { members } = remove({ event: choir, day: '2027-03-08', changes: {} }, 'following');
+  expect(seen([{ ...choir, ...members }])).toBe('03-01T20:00 Choir');
+});

@@ -1,0 +1,82 @@
+/** Writes an .ics file. The lists are jCal (RFC 7265), which ical.js escapes and folds. */
+
+import ICAL from 'ical.js';
+import type { CalendarEvent, Details } from '../events/event.ts';
+import { detailsOn, isRuleDay } from '../events/occurrences.ts';
+import { lastDayOf, withParts } from '../events/rules.ts';
+import { addDays, convert, dayOf, endsOf, isAllDay, movedTo } from '../events/times.ts';
+import { definitionOf } from './zones.ts';
+
+/** @param events by UID */
+export function writeIcs(events: ReadonlyMap<string, CalendarEvent>): string {
+  const zones = new Set<string>();
+  let firstDay = '9999';
+  for (const event of events.values()) {
+    for (const { zone, when } of [
+      event,
+      ...Object.keys(event.exceptions ?? {}).map((day) => detailsOn(event, day)),
+    ]) {
+      if (!zone || zone === 'UTC' || isAllDay(when)) continue;
+      zones.add(zone);
+      if (when < firstDay) firstDay = dayOf(when);
+    }
+  }
+  return ICAL.stringify([
+    'vcalendar',
+    texts({ version: '2.0', prodid: '-//Tercet//Calendar//EN' }),
+    [
+      ...[...zones].map((zone) => definitionOf(zone, firstDay)),
+      ...[...events].flatMap(([uid, event]) => seriesOf(uid, event)),
+    ],
+  ]);
+}
+
+function texts(values: Readonly<Record<string, string | undefined>>): unknown[] {
+  return Object.entries(values).flatMap(([name, value]) =>
+    value ? [[name, {}, 'text', value.replace(/\r\n?/g, '\n')]] : [],
+  );
+}
+
+function moment(name: string, time: string, zone: string | undefined): unknown[] {
+  if (isAllDay(time)) return [name, {}, 'date', time];
+  return zone === 'UTC'
+    ? [name, {}, 'date-time', `${time}:00Z`]
+    : [name, zone ? { tzid: zone } : {}, 'date-time', `${time}:00`];
+}
+
+function seriesOf(uid: string, event: CalendarEvent): unknown[] {
+  const recurrence: unknown[] = event.repeat ? [ICAL.parse.property(`RRULE:${ruleOf(event)}`)] : [];
+  const changed = [];
+  for (const [day, own] of Object.entries(event.exceptions ?? {})) {
+    const usual = (name: string) => moment(name, endsOf(movedTo(event.when, day))[0], event.zone);
+    if (!isRuleDay(event, day)) recurrence.push(usual('rdate'));
+    if (own === 'deleted') recurrence.push(usual('exdate'));
+    else changed.push(componentOf(uid, detailsOn(event, day), [usual('recurrence-id')]));
+  }
+  return [componentOf(uid, event, recurrence), ...changed];
+}
+
+/** A series with times must end with a time, which is in UTC if the series has a zone. */
+function ruleOf({ repeat, when, zone }: CalendarEvent): string | undefined {
+  const last = lastDayOf(repeat);
+  if (last === undefined || isAllDay(when)) return repeat;
+  const until = convert(`${last}T23:59`, { from: zone, to: 'UTC' }).replace(/[-:]/g, '');
+  return withParts(repeat, { UNTIL: `${until}59${zone ? 'Z' : ''}` });
+}
+
+function componentOf(uid: string, details: Details, more: readonly unknown[]): unknown[] {
+  const { title, when, zone, place, note, colour, reminders = [] } = details;
+  const [start, end] = endsOf(when);
+  const properties = [
+    ...texts({ uid, summary: title, location: place, description: note, color: colour }),
+    moment('dtstamp', new Date().toISOString().slice(0, 16), 'UTC'),
+    moment('dtstart', start, zone),
+    moment('dtend', isAllDay(when) ? addDays(end, 1) : end, zone),
+    ...more,
+  ];
+  const alarms = reminders.map((minutes) => {
+    const trigger = ['trigger', {}, 'duration', ICAL.Duration.fromSeconds(-60 * minutes).toString()];
+    return ['valarm', [...texts({ action: 'DISPLAY', description: title }), trigger], []];
+  });
+  return ['vevent', properties, alarms];
+}

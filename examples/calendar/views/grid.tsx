@@ -1,0 +1,145 @@
+/** A month or a week, drawn by FullCalendar. People drag events in it. */
+
+import './grid.css';
+import { Calendar, type EventChangeArg, type EventInput } from '@fullcalendar/core';
+import ko from '@fullcalendar/core/locales/ko';
+import dayGridPlugin from '@fullcalendar/daygrid';
+import interactionPlugin from '@fullcalendar/interaction';
+import timeGridPlugin from '@fullcalendar/timegrid';
+import { useEffect, useRef } from 'preact/hooks';
+import { language } from '../../shared/language.ts';
+import { chooseDay, type Item, toneOf } from '../agenda.ts';
+import { isStored, saveEvent } from '../database.ts';
+import { clock, format } from '../describe.ts';
+import { isSeries } from '../events/occurrences.ts';
+import { addDays, convert, dayOf, deviceZone, endsOf, isAllDay, localTime } from '../events/times.ts';
+import { open, openNew } from '../form/forms.ts';
+import { words } from '../words.ts';
+
+/** A day of the month has no room for more. The list of the day has all. */
+const rowsMax = 4;
+
+interface GridProps {
+  readonly view: 'month' | 'week';
+  readonly day: string;
+  readonly items: readonly Item[];
+  readonly mayWrite: boolean;
+}
+
+export function Grid({ view, day, items, mayWrite }: GridProps) {
+  const place = useRef<HTMLDivElement>(null);
+  const calendar = useRef<Calendar>(null);
+  useEffect(() => {
+    const made = makeCalendar(place.current!, view, mayWrite);
+    const observer = new ResizeObserver(() => made.updateSize());
+    observer.observe(place.current!);
+    calendar.current = made;
+    return () => {
+      observer.disconnect();
+      made.destroy();
+    };
+  }, [view, mayWrite, language.value]);
+  useEffect(() => {
+    const startOf = (index: number) => dayOf(items[index]?.local ?? '');
+    // One event too many makes the link "More". Long events are needed on their other days.
+    const drawn = items.filter(
+      ({ local }, index) =>
+        view === 'week' ||
+        dayOf(endsOf(local)[1]) > startOf(index) ||
+        startOf(index - rowsMax - 1) !== startOf(index),
+    );
+    const made = calendar.current!;
+    made.batchRendering(() => {
+      made.gotoDate(day);
+      made.setOption('events', drawn.map(inputOf));
+      made.render();
+    });
+  }, [view, mayWrite, language.value, day, items]);
+  return (
+    <div class="grid">
+      <div ref={place} />
+    </div>
+  );
+}
+
+function makeCalendar(place: HTMLElement, view: GridProps['view'], mayWrite: boolean): Calendar {
+  // FullCalendar gives the time on the clock as if it were UTC.
+  const timeOf = (marker: Date) => marker.toISOString().slice(0, 16);
+  return new Calendar(place, {
+    plugins: [dayGridPlugin, timeGridPlugin, interactionPlugin],
+    initialView: view === 'month' ? 'dayGridMonth' : 'timeGridWeek',
+    locales: [ko],
+    locale: language.value,
+    headerToolbar: false,
+    height: '100%',
+    dayMaxEvents: rowsMax,
+    fixedWeekCount: false,
+    nowIndicator: true,
+    selectable: mayWrite,
+    editable: mayWrite,
+    eventInteractive: true,
+    displayEventEnd: false,
+    longPressDelay: 400,
+    scrollTime: '07:45',
+    scrollTimeReset: false,
+    allDayText: words().allDay,
+    eventTimeFormat: ({ date }) => format(timeOf(date.marker), date.minute ? clock : { hour: 'numeric' }),
+    slotLabelFormat: ({ date }) => format(timeOf(date.marker), { hour: 'numeric' }),
+    views: {
+      week: {
+        dayHeaderFormat: ({ date }) => `${format(timeOf(date.marker), { weekday: 'short' })} ${date.day}`,
+      },
+      month: {
+        moreLinkContent: words().more,
+        moreLinkHint: words().more,
+        moreLinkClick: ({ date }) => {
+          chooseDay(dayOf(timeOf(date)));
+          return 'dayGridMonth';
+        },
+      },
+    },
+    // Screen readers read what is in the day, not only its date.
+    dayCellDidMount: ({ el }) => el.removeAttribute('aria-labelledby'),
+    moreLinkDidMount: ({ el }) => el.setAttribute('role', 'button'),
+    // A keyboard scrolls the hours of a week when something among them has the focus.
+    datesSet: () => place.querySelector('.fc-timegrid-col[role=gridcell]')?.setAttribute('tabindex', '0'),
+    select: (range) => openNew(whenOf(range)),
+    eventClick: ({ event }) => {
+      const item: Item = event.extendedProps.item;
+      if (isStored(item.event)) open(item);
+      else chooseDay(item.day);
+    },
+    eventChange: move,
+  });
+}
+
+function inputOf(item: Item): EventInput {
+  const [start, end] = endsOf(item.local);
+  const allDay = isAllDay(start);
+  return {
+    item,
+    title: item.title || words().untitled,
+    start,
+    // FullCalendar names the first day after the event.
+    end: allDay ? addDays(end, 1) : end,
+    allDay,
+    classNames: toneOf(item),
+    ...(!isStored(item.event) && { editable: false }),
+  };
+}
+
+async function move({ event: dragged, revert }: EventChangeArg): Promise<void> {
+  const { event, day, zone }: Item = dragged.extendedProps.item;
+  const when = convert(whenOf(dragged), { from: deviceZone, to: zone });
+  try {
+    await saveEvent({ event, day, changes: { when } }, isSeries(event) ? 'this' : 'all');
+  } catch (error) {
+    revert();
+    throw error;
+  }
+}
+
+function whenOf({ start, end, allDay }: { start: Date | null; end: Date | null; allDay: boolean }): string {
+  const [first, last] = [localTime(start!), localTime(end ?? start!)];
+  return allDay ? `${dayOf(first)}/${addDays(dayOf(last), end ? -1 : 0)}` : `${first}/${last}`;
+}

@@ -1,0 +1,38 @@
+/** What a person does and sees in the calendar. */
+
+import type { Page } from 'playwright-core';
+
+/** The calendar then shows the same month on each day on which the tests run. */
+export async function setClock(page: Page, time = '2027-01-11T09:00:00Z'): Promise<Page> {
+  await page.clock.setSystemTime(time);
+  await page.reload();
+  return page;
+}
+
+export const fieldOf = (page: Page, label: string) =>
+  page
+    .locator('dialog[open] label', { hasText: new RegExp(`^${label}`) })
+    .locator('input, select, textarea')
+    .first();
+
+export async function fillIn(page: Page, values: Readonly<Record<string, string>>): Promise<void> {
+  for (const [label, value] of Object.entries(values)) {
+    const field = fieldOf(page, label);
+    if ((await field.evaluate(({ tagName }) => tagName)) === 'SELECT')
+      await field.selectOption({ label: value });
+    else await field.fill(value);
+  }
+}
+
+/** Fills the open form in, and leaves it by a button. */
+export async function finish(page: Page, button: string, values = {}): Promise<void> {
+  await fillIn(page, values);
+  await page.getByRole('dialog').getByRole('button', { name: button, exact: true }).click();
+  await page.locator('form.event').waitFor({ state: 'detached' });
+}
+
+export const rowsOf = (page: Page, text: string) => page.locator('.item', { hasText: text });
+
+export async function listed(page: Page, text: string): Promise<readonly string[]> {
+  return (await rowsOf(page, text).allInnerTexts()).map((row) => row.replace(/\s+/g, ' ').trim());
+}
