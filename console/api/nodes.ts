@@ -43,3 +43,9 @@ async function probe(node: string): Promise<string> {
   if (answer.status >= 500) throw new Error(`${node} answers ${answer.status}.`);
   return node;
 }
+
+/** Loads the page again, from the node that answers. */
+export function reloadConsole(): void {
+  if (askedNode.peek() === servingNode) location.reload();
+  else location.assign(`${askedNode.peek()}_console/${location.hash}`);
+}

@@ -31,7 +31,7 @@ export const words = dictionary({
     open: '열기',
     byName: '목록은 관리자만 볼 수 있습니다. 구성원으로 등록된 데이터베이스를 이름으로 여세요.',
     tabs: { documents: '문서', changes: '변경', conflicts: '충돌', members: '구성원' },
-    strategies: { 'single-leader': '단일 리더', 'multi-leader': '다중 리더', leaderless: '리더 없음' },
+    strategies: { 'single-leader': '단일 리더', 'multi-leader': '다중 리더', leaderless: '리더 없는 복제' },
     documents: (count) => `문서 ${count}개`,
     deleting: '모든 노드에서 이 데이터베이스와 문서를 삭제합니다. 백업이 없으면 되살릴 수 없습니다.',
     repeat: '확인을 위해 이름을 입력하세요',

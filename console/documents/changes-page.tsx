@@ -1,6 +1,6 @@
 /** Asks for the latest changes every second. A feed would bring every write of a busy database, and hold a connection. */
 
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { useAnswer } from '../parts/answers.ts';
@@ -24,6 +24,8 @@ async function latestChanges(db: string, signal: AbortSignal): Promise<Rows<Chan
 export function ChangesPage({ db }: { readonly db: string }) {
   const answer = useAnswer((signal) => latestChanges(db, signal), [db], 1_000);
   const [held, hold] = useState<typeof answer | undefined>(undefined);
+  const atFirst = useRef<readonly string[]>();
+  atFirst.current ??= answer.value?.rows.map(({ seq }) => seq);
   return (
     <>
       <div class="heading">
@@ -42,7 +44,7 @@ export function ChangesPage({ db }: { readonly db: string }) {
         columns={[[words().id], [words().revision, 'number'], [words().sequence, 'number']]}
       >
         {({ seq, id, deleted, changes: [{ rev }] }) => (
-          <tr key={`${rev} ${id}`} class="arriving">
+          <tr key={`${rev} ${id}`} class={atFirst.current?.includes(seq) ? '' : 'arriving'}>
             <th scope="row">
               <a href={linkTo('document', { db, id })}>{id}</a>{' '}
               {deleted && <span class="badge bad">{words().deleted}</span>}

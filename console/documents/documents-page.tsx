@@ -76,14 +76,14 @@ function QueryForm({ selector, fields, onFind }: QueryFormProps) {
         label={words().selector}
         name="selector"
         class="mono"
-        placeholder='{"total": {"$gt": 100}}'
+        placeholder={`${words().example} {"total": {"$gt": 100}}`}
         defaultValue={selector}
       />
       <Field
         label={words().columns}
         name="fields"
         class="mono"
-        placeholder="total, address.city"
+        placeholder={`${words().example} total, address.city`}
         defaultValue={fields}
       />
       <button type="submit">{words().find}</button>

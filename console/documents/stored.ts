@@ -3,7 +3,7 @@
 import type { JsonObject } from '../../src/document/json-values.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { hasStatus, request } from '../api/requests.ts';
-import { readObject } from '../json/reading.ts';
+import { checkObject, readObject } from '../json/reading.ts';
 import { membersOf, objectText } from '../json/text.ts';
 import { words } from './words.ts';
 
@@ -57,9 +57,9 @@ interface Envelope {
 
 /** The document around a body. A pasted `_rev` does not count. Throws when the body is not a JSON object. */
 export function documentText({ id, rev, attachments }: Envelope, body: string): string {
-  const { _id: typedId = id } = readObject(body);
-  if (id !== '' && typedId !== id) throw new Error(words().otherId);
+  checkObject(body);
   const members = membersOf(body);
+  if (id !== '' && take(members, '_id', id) !== id) throw new Error(words().otherId);
   const files = { ...attachments, ...take(members, '_attachments', {}) };
   members.delete('_rev');
   if (id !== '') members.set('_id', JSON.stringify(id));

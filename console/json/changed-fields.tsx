@@ -9,12 +9,14 @@ import { marksOf } from './marks.ts';
 
 const words = dictionary({
   en: {
+    attachment: 'Attachment',
     missing: 'not there',
     equal: 'The contents are equal.',
     clash: 'clash',
     more: (count: number) => `Further fields that differ: ${count}`,
   },
   ko: {
+    attachment: '첨부 파일',
     missing: '없음',
     equal: '내용이 같습니다.',
     clash: '겹침',
@@ -50,7 +52,8 @@ function ShownField({ path, before, after, isClash }: ChangedField) {
   return (
     <div>
       <dt>
-        {writeFieldPath(path)} {isClash && <span class="badge warn">{words().clash}</span>}
+        {path[0] === '_attachments' ? `${words().attachment} ${path[1]}` : writeFieldPath(path)}{' '}
+        {isClash && <span class="badge warn">{words().clash}</span>}
       </dt>
       <dd class="mono">
         {marks.map(({ kind, text }) =>

@@ -18,3 +18,13 @@ export function readObject(text: string): JsonObject {
   if (!isJsonObject(value)) throw new Error(words().noObject);
   return value;
 }
+
+/** Throws as {@link readObject} does, and is several times as fast for a sound text with long numbers. */
+export function checkObject(text: string): void {
+  try {
+    if (isJsonObject(JSON.parse(text))) return;
+  } catch {
+    // The other reader names the cause.
+  }
+  readObject(text);
+}

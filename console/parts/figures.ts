@@ -15,7 +15,7 @@ export function shownBytes(bytes: number): string {
 
 export function shownTime(time: string): string {
   return new Date(time).toLocaleString(language.value, {
-    dateStyle: 'short',
+    dateStyle: 'medium',
     timeStyle: 'medium',
     hourCycle: 'h23',
   });

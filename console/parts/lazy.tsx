@@ -1,6 +1,6 @@
 import type { FunctionComponent } from 'preact';
 import { dictionary } from '../../examples/shared/language.ts';
-import { askedNode, servingNode } from '../api/nodes.ts';
+import { askedNode, reloadConsole, servingNode } from '../api/nodes.ts';
 import { useAnswer } from './answers.ts';
 import { Loading } from './listing.tsx';
 import { Problem } from './problem.tsx';
@@ -19,16 +19,17 @@ export function lazy<P extends object>(load: () => Promise<FunctionComponent<P>>
   let Loaded: FunctionComponent<P> | undefined;
   return function Lazy(props) {
     const { error } = useAnswer(async () => {
-      Loaded = await load();
+      Loaded = await load().catch(goOnElsewhere);
     }, []);
     if (Loaded) return <Loaded {...props} />;
-    if (error) return <Problem of={{ error: new Error(words().missing, { cause: error }), reload }} />;
+    if (error)
+      return <Problem of={{ error: new Error(words().missing, { cause: error }), reload: reloadConsole }} />;
     return <Loading />;
   };
 }
 
-/** Browsers remember a failed import, and take scripts from the serving node alone. */
-function reload(): void {
-  if (askedNode.value === servingNode) location.reload();
-  else location.assign(`${askedNode.value}_console/${location.hash}`);
+/** The content policy allows scripts of the serving node alone, so the whole page moves to another node. */
+async function goOnElsewhere(error: unknown): Promise<never> {
+  if (askedNode.value !== servingNode) reloadConsole();
+  throw error;
 }

@@ -85,12 +85,16 @@ function Pager({ parameter, next }: { readonly parameter: string; readonly next:
   const isFirst = place.value.query[parameter] === undefined;
   if (isFirst && next === undefined) return null;
   const [here, onward] = [linkWith({}), linkWith({ [parameter]: next })];
+  const goOn = () => {
+    if (onward !== here) pageBefore.set(onward, here);
+    document.querySelector('main')?.scrollTo(0, 0);
+  };
   return (
     <p class="pager">
       {!isFirst && <a href={linkWith({ [parameter]: undefined })}>{words().first}</a>}
       {pageBefore.has(here) && <a href={pageBefore.get(here)}>{words().previous}</a>}
       {next !== undefined && (
-        <a href={onward} onClick={() => onward === here || pageBefore.set(onward, here)}>
+        <a href={onward} onClick={goOn}>
           {words().next}
         </a>
       )}

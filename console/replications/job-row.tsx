@@ -57,7 +57,9 @@ export function JobRow({ job, onChange }: JobProps) {
       <th scope="row">
         {id !== null && <a href={linkTo('document', { db: '_replicator', id })}>{id}</a>}
         <p>
-          {peer ?? source} → {target}
+          {peer === undefined
+            ? `${source ?? '?'} → ${target ?? '?'}`
+            : `${target}: ${peer} → ${words().here}`}
         </p>
         {info?.error && <p class="error">{info.error}</p>}
         {Boolean(info?.doc_write_failures) && (

@@ -38,6 +38,7 @@ export function ReplicationsPage() {
         <span>
           {words().about} <b>{new URL(askedNode.value).host}</b>
         </span>
+        {knownNodes.value.length > 1 && words().nodes}
         {knownNodes.value
           .filter((node) => node !== askedNode.value)
           .map((node) => (

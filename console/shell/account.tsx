@@ -1,6 +1,7 @@
 /** Signing in and out. */
 
 import { dictionary } from '../../examples/shared/language.ts';
+import { reloadConsole } from '../api/nodes.ts';
 import { ask } from '../api/requests.ts';
 import { endSigningIn, isAdmin, isSigningIn, type Person, person, untilSignedIn } from '../api/session.ts';
 import { useAction } from '../parts/answers.ts';
@@ -43,7 +44,7 @@ async function signIn(field: (name: string) => string): Promise<void> {
 async function signOut(): Promise<void> {
   await ask('_session', { method: 'DELETE', withoutSignIn: true });
   // The next person must find nothing of this one in the page.
-  location.reload();
+  reloadConsole();
 }
 
 export function Account() {

@@ -65,8 +65,14 @@ function presentSection(): Section {
 
 export function Navigation() {
   const present = presentSection();
+  const bar = useRef<HTMLElement>(null);
+  // On a phone the links are wider than the screen.
+  useLayoutEffect(() => {
+    const link = bar.current!.querySelector<HTMLElement>('[aria-current="page"]')!;
+    bar.current!.scrollLeft = link.offsetLeft - bar.current!.clientWidth / 3;
+  }, [present]);
   return (
-    <nav class="sections" aria-label={words().pages}>
+    <nav class="sections" ref={bar} aria-label={words().pages}>
       {allowedSections().map((section) => (
         <a key={section} href={linkBack(section)} aria-current={section === present && 'page'}>
           {words()[section]}

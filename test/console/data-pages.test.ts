@@ -123,6 +123,9 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     await press('Resume');
     await expect.poll(() => read('/archive/late')).toContain('late');
 
+    await expect.poll(() => read('/_scheduler/jobs?waiting=true')).toContain('"jobs":[]');
+    expect(await read('/_scheduler/jobs')).toContain('to-archive');
+
     await follow('Access');
     await press('New user');
     await type('Name', 'Kim, 민지');

@@ -50,7 +50,7 @@ const pictures = [
   ['databases', 'databases', 'td .leaderless'],
   ['documents', 'documents?db=orders&fields=total,address.city', 'td.mono'],
   ['document', 'document?db=notes&id=dinner', '.graph a'],
-  ['changes', 'changes?db=carts', '.arriving'],
+  ['changes', 'changes?db=carts', 'td:text-is("60")'],
   ['conflict', 'conflicts?db=notes&id=dinner', '.sides'],
   ['conflicts', 'conflicts', 'td a.badge'],
   ['replications', 'replications', 'th :text("inbox").error'],
@@ -158,11 +158,8 @@ test('a side that the person has not seen is not settled, and a deleted document
 });
 
 test('a document of 5 MB is listed without its body, and keeps every value that was not edited', async () => {
-  const rows = Array.from(
-    { length: 60_000 },
-    (_, at) => `{"id":${longNumber}${at},"part":0.10000000000000000001,"text":"가\\n\\"${at}"}`,
-  );
-  const members = `"rows":[${rows}]}`;
+  const rows = Array.from({ length: 40_000 }, (_, at) => ({ at, text: `가\n"${'word '.repeat(20)}` }));
+  const members = `"id":${longNumber},"part":0.10000000000000000001,"rows":${JSON.stringify(rows)}}`;
   await site.call('PUT', '/orders/large', `{${members}`);
   const { page, follow, see } = await open('documents?db=orders');
   await see(/^large$/);
@@ -199,4 +196,48 @@ test('a user sees only what a user may do, and the reason of a refusal', async (
   await see(/^Saved$/);
   await press('Sign out');
   await signIn(page, 'anna', 'barley');
+});
+
+test('one database among many is found and deleted, and the list asks only for a page', {
+  timeout: 120_000,
+}, async () => {
+  const count = process.env.TERCET_SCREENS === 'all' ? 10_000 : 50;
+  for (let first = 0; first < count; first += 50)
+    await Promise.all(Array.from({ length: 50 }, (_, at) => site.call('PUT', `/team-${first + at}`)));
+  const { page, press, follow, type, see } = await open('access');
+  const [list] = await Promise.all([page.waitForResponse(/_dbs_info/), follow('Databases')]);
+  expect(await list.json()).toHaveLength(26);
+  const db = `team-${count - 1}`;
+  await type('Name begins with…', db);
+  await follow(db);
+  await press(`Delete ${db}`);
+  await type('Type its name', 'team');
+  await press('Delete');
+  await see('That is not the name');
+  await type('Type its name', db);
+  await press('Delete');
+  await see('New database');
+  await expect(site.call('GET', `/${db}`)).rejects.toThrow('404');
+});
+
+test('a text is saved at another node when the serving one stops, and further pages come from there', async () => {
+  const page = await visit(browser, `${site.urls[1]}/_console/#/replications`, {
+    expected: /ERR_|status of 503/,
+  });
+  const { press, follow, type, see } = handsOn(page, 'mouse');
+  await signIn(page, 'root', 'secret');
+  await see('Open at');
+  await page.goto(`${site.urls[1]}/_console/#/document?db=orders&id=order-100`);
+  await type('JSON', '{"total": 7}');
+  await Promise.all([
+    page.waitForResponse(
+      (answer) => !answer.url().startsWith(site.urls[1]!) && answer.url().includes('/_cluster/'),
+    ),
+    site.nodes[1]!.close(),
+  ]);
+  await press('Save');
+  await see(/^Saved$/);
+  expect(await site.call('GET', '/orders/order-100')).toContain('"total":7}');
+  await follow('Members');
+  await see('Admins of this database');
 });
