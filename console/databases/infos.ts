@@ -1,6 +1,5 @@
 /** The figures of databases. */
 
-import { knownNodes } from '../api/nodes.ts';
 import { pathOf, type Query } from '../api/paths.ts';
 import { ask, Refusal } from '../api/requests.ts';
 
@@ -40,8 +39,7 @@ export async function listDatabases(range: Query, signal: AbortSignal): Promise<
 
 /** A node lists a leaderless database as empty when it holds no replica of it. */
 function mayBeElsewhere({ info }: DatabaseRow): boolean {
-  const copies = info?.replication?.n;
-  return info?.doc_count === 0 && copies !== undefined && copies !== knownNodes.peek().length;
+  return info?.doc_count === 0 && info.replication?.n !== undefined;
 }
 
 async function fromOwner(key: string, signal: AbortSignal): Promise<DatabaseRow> {

@@ -6,13 +6,17 @@ import { linkWith, place } from '../shell/place.ts';
 import type { History, ListedRevision } from './history.ts';
 import { type Line, layOut } from './lanes.ts';
 
-/** In rem, as in the style sheet. A lane is 1 wide. */
+/** In rem, as in the style sheet. */
 const rowHeight = 3;
+const widthMax = 5;
 const tones = { winner: 'good', conflict: 'warn', deleted: 'bad', gone: 'gone', earlier: '' };
 
 export function RevisionGraph({ history: { rev: winner, revisions } }: { readonly history: History }) {
   const { lanes, lines } = layOut(revisions);
-  const width = Math.max(0, ...lanes, ...lines.map(({ lane }) => lane)) + 1;
+  const lastLane = Math.max(0, ...lanes, ...lines.map(({ lane }) => lane));
+  // Many lanes move together, so that the list stays in view.
+  const gap = Math.min(1, widthMax / lastLane);
+  const width = lastLane * gap + 1;
   const height = revisions.length * rowHeight;
   return (
     <div class="graph">
@@ -21,11 +25,11 @@ export function RevisionGraph({ history: { rev: winner, revisions } }: { readonl
         viewBox={`-0.5 ${-rowHeight / 2} ${width} ${height}`}
         style={{ width: `${width}rem`, height: `${height}rem` }}
       >
-        <path d={lines.map((line) => curveOf(line, lanes)).join('')} />
+        <path d={lines.map((line) => curveOf(line, lanes, gap)).join('')} />
         {revisions.map((revision, row) => (
           <circle
             key={revision.rev}
-            cx={lanes[row]}
+            cx={lanes[row]! * gap}
             cy={row * rowHeight}
             r={0.32}
             class={tones[standingOf(revision, winner)]}
@@ -41,10 +45,10 @@ export function RevisionGraph({ history: { rev: winner, revisions } }: { readonl
   );
 }
 
-function curveOf({ from, to, lane }: Line, lanes: readonly number[]): string {
-  const [start, end] = [lanes[from], lanes[to] ?? lane];
+function curveOf({ from, to, lane }: Line, lanes: readonly number[], gap: number): string {
+  const [start, middle, end] = [lanes[from]!, lane, lanes[to] ?? lane].map((each) => each * gap);
   const [top, bottom, bend] = [from * rowHeight, to * rowHeight, rowHeight / 2];
-  return `M${start} ${top}Q${lane} ${top} ${lane} ${top + bend}V${bottom - bend}Q${lane} ${bottom} ${end} ${bottom}`;
+  return `M${start} ${top}Q${middle} ${top} ${middle} ${top + bend}V${bottom - bend}Q${middle} ${bottom} ${end} ${bottom}`;
 }
 
 function standingOf({ rev, deleted, leaf, available }: ListedRevision, winner: string) {

@@ -28,6 +28,8 @@ const phrases = dictionary<Record<string, string>>({
   },
 });
 
+/** Colours for a longer text would delay each key. */
+const colouredCharactersMax = 1_000_000;
 const colours = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--accent)' },
   { tag: tags.string, color: 'var(--good)' },
@@ -45,7 +47,6 @@ const look = EditorView.theme({
 
 // Tab has no binding, so that it leaves the editor.
 const extensions = [
-  json(),
   history(),
   lineNumbers(),
   bracketMatching(),
@@ -75,12 +76,14 @@ export function Editor({ start, ...handlers }: EditorProps) {
       latest.current.onSave();
       return true;
     };
+    const doc = String(start.text);
     const view = new EditorView({
       root,
       parent: root,
-      doc: String(start.text),
+      doc,
       extensions: [
         extensions,
+        doc.length <= colouredCharactersMax ? json() : [],
         EditorState.phrases.of(phrases()),
         EditorView.contentAttributes.of({ 'aria-label': 'JSON', tabindex: '0' }),
         keymap.of([{ key: 'Mod-s', run: save }]),

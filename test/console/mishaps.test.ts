@@ -198,6 +198,20 @@ test('a user sees only what a user may do, and the reason of a refusal', async (
   await signIn(page, 'anna', 'barley');
 });
 
+test('counts documents that only other nodes hold, and edits a design document there', async () => {
+  for (const db of ['la', 'lb', 'lc']) {
+    await site.call('PUT', `/${db}?strategy=leaderless&n=1`, undefined, 2);
+    await expect.poll(() => site.call('PUT', `/${db}/_design/by%20day`, {}, 2)).toContain('"ok"');
+  }
+  const { page, press, follow, type, see } = await open('databases?prefix=l');
+  await expect.poll(() => page.locator('td:nth-child(3)').allInnerTexts()).toEqual(['1', '1', '1']);
+  await follow('lb');
+  await follow('_design/by day');
+  await type('JSON', '{"views": {}}');
+  await press('Save');
+  await see(/^2-/);
+});
+
 test('one database among many is found and deleted, and the list asks only for a page', {
   timeout: 120_000,
 }, async () => {
