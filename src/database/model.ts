@@ -26,7 +26,7 @@ export interface DocumentRevision {
   readonly localSequence?: number | undefined;
   /** All parents of a merge, the tree parent first; present with `path`. */
   readonly parents?: readonly Revision[] | undefined;
-  /** The time and the author of the revision, if known. Revisions of single-leader databases have no stamp. */
+  /** The time and the author of the revision, if known. In single-leader databases only those of devices have a stamp. */
   readonly stamp?: Stamp | undefined;
 }
 

@@ -1,8 +1,6 @@
 /** The databases of a device, and the person whom they belong to. */
 
-import { compileSelector } from '../query/selector.ts';
 import { deviceDatabase } from './database/device-database.ts';
-import { asRefusal } from './database/input.ts';
 import { databaseNote, OpenDatabase, type Shared } from './database/open-database.ts';
 import { onPage } from './ports/browser.ts';
 import { Listeners } from './ports/listeners.ts';
@@ -22,7 +20,7 @@ const sessionMs = 3_000;
 export class OpenDevice extends Listeners implements Device {
   readonly #shared: Shared;
   readonly #databases = new Map<string, unknown>();
-  readonly #opened: Pick<OpenDatabase<unknown>, 'close' | 'flushes' | 'loaded' | 'start'>[] = [];
+  readonly #opened: Pick<OpenDatabase<unknown>, 'close' | 'flushes' | 'start'>[] = [];
   readonly #open = new AbortController();
   #leaving = Promise.resolve();
 
@@ -58,7 +56,6 @@ export class OpenDevice extends Listeners implements Device {
 
   database<Body extends object>(name: string, options: DatabaseOptions<Body> = {}): DeviceDatabase<Body> {
     if (!this.#databases.has(name)) {
-      asRefusal(() => compileSelector(options.selector ?? {}));
       const opened = new OpenDatabase(this.#shared, name, options);
       this.#opened.push(opened);
       this.#databases.set(name, deviceDatabase(opened));

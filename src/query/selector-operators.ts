@@ -4,7 +4,6 @@ import { isJsonObject } from '../document/json-values.ts';
 import { badRequest, type TercetError } from '../errors.ts';
 import { collatedSet } from './collated-set.ts';
 import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from './collation.ts';
-import { compileRegex } from './regex.ts';
 
 /** Called only for fields that exist. */
 export type ValueMatcher = (value: unknown) => boolean;
@@ -57,10 +56,6 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
     }
     case '$mod':
       return remainder(argument);
-    case '$regex': {
-      const matches = compileRegex(textArgument(name, argument));
-      return (value) => typeof value === 'string' && matches(value);
-    }
     case '$beginsWith': {
       if (typeof argument !== 'string')
         throw badRequest(`Invalid operator: ${name} needs a text`, 'invalid_operator');

@@ -55,7 +55,7 @@ function joinedVersions(entry: Entry, { versions }: SyncedDocument, theirs: Revi
   const stubs = versions.flatMap(({ attachments = [] }) => attachments);
   const held = entry.versions.map((version) => ({
     ...version,
-    isReplaceable: version.isReplaceable && !nodeOf(theirs, version.rev),
+    draft: nodeOf(theirs, version.rev) ? undefined : version.draft,
     attachments: version.attachments?.map(
       (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
     ),

@@ -60,15 +60,13 @@ export function withOwn(entry: Entry, rev: Revision, made: Edit, { ms, user }: W
   const before = readHistory(entry.history);
   if (nodeOf(before, rev)) return entry;
   const { graph } = addRevision(before, { revision: rev, parents, deleted, stored: false });
-  const version: HeldVersion = {
-    rev,
+  const version: HeldVersion = {    rev,
     body,
     attachments,
     user,
     ms,
     isOwn: true,
     draft,
-    isReplaceable: Boolean(draft),
   };
   return withGraph(
     { ...entry, versions: [...entry.versions, version], unsent: [rev, ...(entry.unsent ?? [])] },

@@ -23,10 +23,8 @@ import type { TextRule } from '../../document/text-rule.ts';
 
 export interface HeldVersion extends Version {
   readonly isOwn?: boolean | undefined;
-  /** The draft that made it. */
+  /** The draft whose next save may replace it, because no node can know it yet. */
   readonly draft?: string | undefined;
-  /** No node can know it, so the next save of its draft may replace it. */
-  readonly isReplaceable?: boolean | undefined;
 }
 
 export interface RefusedVersion extends HeldVersion {
@@ -35,6 +33,8 @@ export interface RefusedVersion extends HeldVersion {
   readonly base: Revision | undefined;
   readonly error: string;
   readonly reason: string;
+  /** An unsent revision has all of it, and takes its place once a node has answered. */
+  readonly isContinued?: boolean;
 }
 
 export interface Entry extends SyncedDocument {
@@ -120,6 +120,7 @@ export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
     ...entry,
     history: writeHistory(graph.nodes),
     sides: sides.length,
+    refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),
     versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
     unsent: unsent.length > 0 ? unsent.map(({ revision }) => revision) : undefined,
   };

@@ -32,8 +32,8 @@ export type Refusal = Pick<RefusedVersion, 'error' | 'reason'>;
 
 /** This must be stored before the offer leaves. */
 export function sealed(entry: Entry): Entry {
-  if (!entry.versions.some(({ isReplaceable }) => isReplaceable)) return entry;
-  return { ...entry, versions: entry.versions.map((version) => ({ ...version, isReplaceable: false })) };
+  if (!entry.versions.some(({ draft }) => draft)) return entry;
+  return { ...entry, versions: entry.versions.map((version) => ({ ...version, draft: undefined })) };
 }
 
 export function offerOf(entry: Entry): Offer {
@@ -54,7 +54,7 @@ export function offerOf(entry: Entry): Offer {
 export function taken(entry: Entry, offer: Offer): Entry {
   const offered = new Set(offer.unsent);
   const unsent = entry.unsent?.filter((revision) => !offered.has(revision));
-  return withGraph({ ...entry, unsent, refused: stillRefused(entry, offer) }, readHistory(entry.history));
+  return withGraph({ ...entry, unsent }, readHistory(entry.history));
 }
 
 /** Takes the unsent revisions out of the graph, and keeps their leaves aside. */
@@ -63,7 +63,7 @@ export function refuse(entry: Entry, offer: Offer, { error, reason }: Refusal): 
   if (String(entry.unsent) !== String(offer.unsent)) return entry;
   const graph = readHistory(entry.history);
   const own = new Set(entry.unsent);
-  const refused = stillRefused(entry, offer) ?? [];
+  const refused = entry.refused?.filter(({ rev }) => !own.has(rev)) ?? [];
   for (const { deleted, revision } of graph.leaves) {
     const version = versionIn(entry, revision);
     if (!version || !own.has(revision) || hasDerivedForm(revision)) continue;
@@ -75,13 +75,6 @@ export function refuse(entry: Entry, offer: Offer, { error, reason }: Refusal): 
   const versions = entry.versions.map((version) => ({ ...version, isOwn: false }));
   const rest = graphOf(graph.nodes.filter(({ revision }) => !own.has(revision)));
   return withGraph({ ...entry, versions, refused, isStale: true }, rest);
-}
-
-/** A later save of a draft has all that an earlier one had. */
-function stillRefused({ refused }: Entry, { revisions }: Offer): RefusedVersion[] | undefined {
-  return refused?.filter(
-    ({ draft, rev }) => !revisions.some((each) => each.rev === rev || (draft && each.draft === draft)),
-  );
 }
 
 /** Offers revisions once more, because the node that took them may have failed before it passed them on. */

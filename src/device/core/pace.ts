@@ -40,7 +40,7 @@ export interface PaceStep {
 
 export const firstPace: Pace = { pull: { isWished: true }, push: { isWished: true }, failures: 0 };
 
-const pauseMsMin = 100;
+const pauseMsMin = 25;
 const pauseMsMax = 5_000;
 
 export function stepPace(before: Pace, event: PaceEvent): PaceStep {

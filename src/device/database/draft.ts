@@ -14,7 +14,7 @@ import { Listeners } from '../ports/listeners.ts';
 import type { Draft } from '../ports/shapes.ts';
 import type { Replica } from '../storage/replica.ts';
 import { checkedBody } from './input.ts';
-import { noteSaves } from './noted-saves.ts';
+import { notedSaves, noteSaves } from './noted-saves.ts';
 import type { OpenDatabase } from './open-database.ts';
 
 const saveMs = 400;
@@ -48,7 +48,7 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
       database.subscribe((ids) => ids.includes(id) && this.#follow()),
     );
     onPage(['pagehide', 'visibilitychange'], signal, () => this.#note());
-    this.ready = database.loaded().then(() => this.#follow());
+    this.ready = database.loaded().then(() => this.#begin());
     this.#turn = Promise.allSettled([this.ready]);
   }
 
@@ -74,6 +74,21 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
     await this.flush();
     this.#open.abort();
     this.#database.flushes.delete(this.flush);
+  }
+
+  /** On a device that is still full, the text of an earlier draft is only in the notes. This draft goes on with it. */
+  #begin(): void {
+    this.#follow();
+    for (const [saves, remove] of notedSaves(this.#replica)) {
+      if (saves[0]?.id !== this.#id || !this.isSaved) continue;
+      this.#saves.push(...saves);
+      this.#rev = saves[0].rev;
+      this.value = { ...JSON.parse(saves.at(-1)!.wanted), _id: this.#id };
+      this.#seen = this.value;
+      remove();
+      this.#saveInRhythm();
+      this.tell();
+    }
   }
 
   #saveInRhythm(): void {

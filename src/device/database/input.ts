@@ -4,6 +4,7 @@ import { ConflictError, RequestError, refusal } from '../../client/client-errors
 import { documentPath } from '../../client/paths.ts';
 import type { ReadOptions, WriteOptions } from '../../client/shapes.ts';
 import { isJsonObject } from '../../document/json-values.ts';
+import { compileCondition, type Matcher } from '../../query/conditions.ts';
 import { bodyOf, bytesOf } from '../core/edits.ts';
 
 /** As on a node that has the default limits. */
@@ -33,6 +34,15 @@ export function checkedBody(document: unknown): string {
       'did_not_happen',
     );
   return body;
+}
+
+export async function matcherOf(selector: object = {}): Promise<Matcher> {
+  if (!isJsonObject(selector)) throw refusal('Selector error: expected a JSON object');
+  // As on the way to a node, dates become texts and undefined members vanish.
+  const text = JSON.stringify(selector);
+  const regex = text.includes('"$regex"') ? await import('../../query/regex.ts') : undefined;
+  const compileRegex = (pattern: string) => regex!.compileRegex(pattern);
+  return asRefusal(() => compileCondition(JSON.parse(text), { path: [], negated: false, compileRegex }));
 }
 
 export function checkOptions(options: ReadOptions & WriteOptions): void {

@@ -11,13 +11,19 @@ export function noteSaves({ options, space }: Replica, draft: string, saves: rea
   }
 }
 
-export async function takeUpNotedSaves(replica: Replica): Promise<void> {
-  const { notes } = replica.options.storage;
+/** The saves of each draft, with a function that removes them from the notes unless they have changed. */
+export function* notedSaves({ options, space }: Replica): Iterable<readonly [Save[], () => void]> {
+  const { notes } = options.storage;
   for (const key of [...notes.keys()]) {
-    const text = key.startsWith(`saves ${replica.space}`) && notes.get(key);
-    if (!text) continue;
-    for (const saving of JSON.parse(text) as Save[])
+    const text = key.startsWith(`saves ${space}`) && notes.get(key);
+    if (text) yield [JSON.parse(text), () => notes.get(key) === text && notes.set(key, undefined)];
+  }
+}
+
+export async function takeUpNotedSaves(replica: Replica): Promise<void> {
+  for (const [saves, remove] of notedSaves(replica)) {
+    for (const saving of saves)
       await replica.changeEntry(saving.id, (entry, writing) => save(entry, saving, writing));
-    if (notes.get(key) === text) notes.set(key, undefined);
+    remove();
   }
 }

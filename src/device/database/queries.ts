@@ -4,9 +4,8 @@ import type { Call, Doc, Found, ListOptions, Query } from '../../client/shapes.t
 import { pause } from '../../client/waiting.ts';
 import { parseFieldPath, valueAt } from '../../document/field-paths.ts';
 import { compareCodeUnits, compareCollated } from '../../query/collation.ts';
-import { compileSelector } from '../../query/selector.ts';
 import { sidesIn } from '../core/entry.ts';
-import { asRefusal } from './input.ts';
+import { asRefusal, matcherOf } from './input.ts';
 import type { OpenDatabase } from './open-database.ts';
 import { watch } from './watching.ts';
 
@@ -84,7 +83,8 @@ async function* matchingRows<Body>(
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Row<Body>[]> {
-  const { compare, keyOf } = asRefusal(() => compileQuery(query));
+  const matches = await matcherOf(query.selector);
+  const { compare, keyOf } = asRefusal(() => compileOrder(query));
   const present = new Map<string, Row<Body>>();
   const outdated = new Set<Row<Body>>();
   const added: Row<Body>[] = [];
@@ -102,7 +102,7 @@ async function* matchingRows<Body>(
       if (former?.document._rev === winner?.rev) continue;
       if (former && present.delete(id)) outdated.add(former);
       const document = winner && database.documentOf(id, winner);
-      const key = document && keyOf(document);
+      const key = document && matches(document) && keyOf(document);
       if (key) {
         added.push({ key, document });
         present.set(id, added.at(-1)!);
@@ -117,8 +117,7 @@ async function* matchingRows<Body>(
   }
 }
 
-function compileQuery<Body>({ after, selector = {}, sort = [] }: Query<Body>) {
-  const matches = compileSelector(selector);
+function compileOrder<Body>({ after, sort = [] }: Query<Body>) {
   const named = sort.flatMap((field): [string, unknown][] =>
     typeof field === 'string' ? [[field, 'asc']] : Object.entries(field),
   );
@@ -132,7 +131,6 @@ function compileQuery<Body>({ after, selector = {}, sort = [] }: Query<Body>) {
   const last: Key | undefined = after ? JSON.parse(after) : undefined;
   /** Undefined for a document outside the result. As in an index, that includes one without a field to sort by. */
   function keyOf(document: unknown): Key | undefined {
-    if (!matches(document)) return undefined;
     const key = fields.map(({ path }) => valueAt(document, path));
     return key.includes(undefined) || (last && compare(key, last) <= 0) ? undefined : key;
   }

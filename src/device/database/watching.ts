@@ -3,10 +3,9 @@
 import type { Call, Change, ChangesOptions } from '../../client/shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { readHistory } from '../../document/synced-document.ts';
-import { compileSelector } from '../../query/selector.ts';
 import { sidesIn } from '../core/entry.ts';
 import type { Pages } from '../core/pages.ts';
-import { asRefusal } from './input.ts';
+import { matcherOf } from './input.ts';
 import type { OpenDatabase } from './open-database.ts';
 
 /** Gives all ids, and from then on those that have changed since the loop last asked. */
@@ -45,8 +44,8 @@ export async function* followChanges<Body>(
   database: OpenDatabase<Body>,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
-  const { checkpoint, includeDocuments, live, selector = {} } = options;
-  const matches = asRefusal(() => compileSelector(selector));
+  const { checkpoint, includeDocuments, live, selector } = options;
+  const matches = await matcherOf(selector);
   const replica = await database.loaded();
   const { notes } = replica.options.storage;
   const key = `checkpoint ${replica.space}${checkpoint}`;

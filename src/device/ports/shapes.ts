@@ -65,7 +65,7 @@ export type SyncState =
   | 'offline'
   /** The node wants to know who asks. Edits wait for `signIn`. */
   | 'signed-out'
-  /** The node knows the person and does not let them in, or it lacks the database. */
+  /** The node does not let this person in, lacks the database, or refuses the selector. */
   | 'denied'
   /** The device has no room. */
   | 'full';

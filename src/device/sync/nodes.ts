@@ -49,7 +49,8 @@ export class Nodes {
   async fetch(url: string, init: RequestInit = {}): Promise<Response> {
     const { credentials, fetch: send = fetch } = this.#options;
     const headers = new Headers(this.#options.headers);
-    if (credentials) headers.set('authorization', basic(credentials.name, credentials.password));
+    if (credentials && credentials.name === this.user)
+      headers.set('authorization', basic(credentials.name, credentials.password));
     // A replica without an owner must not fill with the data of a session that is still open.
     const hasSession = this.user !== undefined || url.endsWith('/_session');
     if (hasSession && this.#cookie) headers.set('cookie', this.#cookie);

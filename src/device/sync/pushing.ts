@@ -113,9 +113,17 @@ async function send(
 
 async function requestBody(link: Link, offers: readonly Offer[], withAllContents: boolean): Promise<Blob> {
   const { replica } = link;
-  const merges = offers.flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1));
-  const parents = Object.fromEntries(merges.map((merge) => [merge.rev, merge.parents]));
-  const device = { user: replica.options.user, author: replica.writing().user, parents };
+  const merges = offers
+    .flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1))
+    .map(({ attachments = [], parents, rev }) => [
+      rev,
+      { parents, attachments: Object.fromEntries(attachments.map(({ blob, name }) => [name, blob])) },
+    ]);
+  const device = {
+    user: replica.options.user,
+    author: replica.writing().user,
+    merges: Object.fromEntries(merges),
+  };
   const documents: string[] = [];
   for (const { id, revisions } of offers)
     for (const revision of revisions) documents.push(await documentText(link, id, revision, withAllContents));

@@ -83,5 +83,5 @@ function troubleFrom(error: unknown): Trouble {
   const reason = error instanceof RequestError ? error.reason : String((error as Error)?.message ?? error);
   if (error instanceof StorageFullError) return { state: 'full', reason };
   if (hasStatus(error, 401)) return { state: 'signed-out', reason };
-  return { state: hasStatus(error, 403) || hasStatus(error, 404) ? 'denied' : 'offline', reason };
+  return { state: [400, 403, 404].some((status) => hasStatus(error, status)) ? 'denied' : 'offline', reason };
 }

@@ -1,11 +1,18 @@
 /**
- * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","parents":{"3-d":["2-c","2-b"]}}`. It stands beside the
- * documents, so that a leader of an earlier release still takes them.
+ * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}}}`. A merge
+ * with `attachments` names the SHA-256 of each. The member stands beside the documents, so that a leader of an earlier release still takes them.
  */
 
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
-import { digestOf, generationOf, parseRevision, type Revision } from '../../document/revision.ts';
+import {
+  deriveRevision,
+  digestOf,
+  generationOf,
+  parseRevision,
+  type Revision,
+  type RevisionContent,
+} from '../../document/revision.ts';
 import { stampedAuthor } from '../../document/stamp.ts';
 import { derivedTombstone } from '../../document/tree-projection.ts';
 import { failure } from '../../errors.ts';
@@ -15,13 +22,14 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { requireDeviceUser } from './device-user.ts';
 
+type Merge = Pick<RevisionContent, 'attachmentDigests' | 'parents'>;
+
 export interface SendingDevice {
   readonly user: string | undefined;
-  /** All parents of each merge. */
-  readonly parents: ReadonlyMap<string, readonly Revision[]>;
+  readonly merges: ReadonlyMap<string, Merge>;
 }
 
-const parentsMax = 1_000;
+const parentsMax = 10_000;
 const emptyBody = Buffer.from('{}');
 
 /** @throws TercetError `bad_request`, `unauthorized` */
@@ -30,29 +38,48 @@ export function parseDevice(exchange: Exchange, value: unknown): SendingDevice |
   const device = asObject(value, '`device` must be an object.');
   requireDeviceUser(exchange, device);
   const author = member(device, 'author');
-  const merges = Object.entries(asObject(member(device, 'parents') ?? {}, '`parents` must be an object.'));
+  const merges = Object.entries(asObject(member(device, 'merges') ?? {}, '`merges` must be an object.'));
   return {
     user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
-    parents: new Map(merges.map(([revision, parents]) => [revision, parseParents(parents)])),
+    merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
   };
 }
 
-function parseParents(value: unknown): readonly Revision[] {
+function parseMerge(value: unknown): Merge {
+  const { attachments, parents } = asObject(value, 'A merge must be an object.');
   const isRevision = (each: unknown) => typeof each === 'string' && parseRevision(each) !== undefined;
-  if (Array.isArray(value) && value.length <= parentsMax && value.every(isRevision)) return value;
-  throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
+  if (!Array.isArray(parents) || parents.length > parentsMax || !parents.every(isRevision))
+    throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
+  const digests = Object.entries(
+    asObject(attachments ?? {}, 'The attachments of a merge must be an object.'),
+  );
+  return { parents, attachmentDigests: digests as [string, string][] };
+}
+
+/** No function judges a revision that is known already. So a reader could end a side by calling it a parent of such a one. */
+function provenParents(
+  { body, deleted, revision }: ReplicatedRevision,
+  merge: Merge | undefined,
+): readonly Revision[] | undefined {
+  if (merge === undefined || deriveRevision({ ...merge, body, deleted }, digest128) === revision)
+    return merge?.parents;
+  throw failure('bad_request', `The revision ${revision} was not made from these parents.`);
 }
 
 /** Like `database.insert`. The revisions get a stamp in every strategy, so that a conflict can name its people. */
 export async function insertFromDevice(
   { services, writeOptions }: Exchange,
   database: Database,
-  { parents, user }: SendingDevice,
+  { merges, user }: SendingDevice,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
   const node = stampedAuthor({ node: services.node.name, user, isBringer: true });
   const stamp = { ms: Date.now(), counter: 0, node };
-  const whole = revisions.map((each) => ({ ...each, stamp, parents: parents.get(each.revision) }));
+  const whole = revisions.map((each) => ({
+    ...each,
+    stamp,
+    parents: provenParents(each, merges.get(each.revision)),
+  }));
   const failed = await database.insert(whole, writeOptions);
   if (!isLogged(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.

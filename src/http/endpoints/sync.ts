@@ -53,6 +53,7 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   const instance = instanceStartTime(exchange, database);
   addLine(answer, { rule: ruleOf(exchange, database), instance, anew: start === first });
   for (const id of ids) {
+    await answer.turn();
     const document = database.readSynced(id);
     addLine(answer, isWanted(document) ? document : goneDocument(id));
     if (answer.isFull) await answer.flush();
@@ -71,6 +72,7 @@ async function sendChanges({ answer, database, isWanted }: Sending, start: SyncP
   let [rows, length, lengthAtMark] = [0, 0, 0];
   for await (const batch of database.changes({ since, style: 'main_only' })) {
     for (const { id, sequence } of batch.rows) {
+      await answer.turn();
       const document = database.readSynced(id, generations);
       if (isWanted(document)) length += addLine(answer, document);
       else if (Number.parseInt(sequence, 10) > unknownThrough) length += addLine(answer, goneDocument(id));

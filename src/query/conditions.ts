@@ -1,0 +1,131 @@
+/**
+ * Compiles Mango selectors, such as `{"year":{"$gt":2000},"tags":{"$all":["sea"]}}`, and matches documents with them.
+ *
+ * A selector is compiled once into a function of the document. Two rules of CouchDB shape that function:
+ *
+ * - A field that is missing matches nothing but `{"$exists":false}`, under `$not` as well: `{"$not":{"a":1}}` finds the
+ *   documents whose `a` is something else, not those without `a`. So negation is carried down to the operators.
+ * - An object without operators goes a level down: `{"a":{"b":1}}` is `{"a.b":1}`.
+ *
+ * Left out: `$text`, which needs a text index. The operators themselves are in selector-operators.ts.
+ */
+
+import { parseFieldPath, valueAt } from '../document/field-paths.ts';
+import { isJsonObject } from '../document/json-values.ts';
+import { badRequest, type TercetError } from '../errors.ts';
+import { badArgument, type ValueMatcher, valueOperator } from './selector-operators.ts';
+
+export type Matcher = (document: unknown) => boolean;
+
+/** The field that a condition tests, and whether the condition is negated. */
+interface Context {
+  readonly path: readonly string[];
+  readonly negated: boolean;
+  /** It is an argument, so that a page loads it only for a selector with `$regex`. */
+  readonly compileRegex: (pattern: string) => (text: string) => boolean;
+}
+
+export function compileCondition(condition: unknown, context: Context): Matcher {
+  if (!isJsonObject(condition)) return compileOperator('$eq', condition, context);
+  const names = Object.keys(condition);
+  if (names.length === 0) {
+    return context.path.length === 0 ? () => !context.negated : compileOperator('$eq', condition, context);
+  }
+  return combined(
+    names.map((name) => compileMember(name, condition[name], context)),
+    context.negated ? 'any' : 'all',
+  );
+}
+
+function compileMember(name: string, argument: unknown, context: Context): Matcher {
+  if (!name.startsWith('$'))
+    return compileCondition(argument, { ...context, path: [...context.path, ...parseFieldPath(name)] });
+  switch (name) {
+    case '$and':
+      return compileEach(name, argument, context, context.negated ? 'any' : 'all');
+    case '$or':
+      return compileEach(name, argument, context, context.negated ? 'all' : 'any');
+    case '$nor':
+      return compileEach(
+        name,
+        argument,
+        { ...context, negated: !context.negated },
+        context.negated ? 'any' : 'all',
+      );
+    case '$not':
+      if (!isJsonObject(argument)) throw badArgument(name, argument);
+      return compileCondition(argument, { ...context, negated: !context.negated });
+    default:
+      return compileOperator(name, argument, context);
+  }
+}
+
+function compileEach(name: string, argument: unknown, context: Context, mode: 'all' | 'any'): Matcher {
+  if (!Array.isArray(argument)) throw badArgument(name, argument);
+  const matchers = argument.map((condition: unknown) => compileCondition(condition, context));
+  // As in CouchDB, an empty list of conditions holds.
+  return matchers.length === 0 ? () => true : combined(matchers, mode);
+}
+
+function combined(matchers: readonly Matcher[], mode: 'all' | 'any'): Matcher {
+  if (matchers.length === 1) return matchers[0]!;
+  return mode === 'all'
+    ? (document) => matchers.every((matches) => matches(document))
+    : (document) => matchers.some((matches) => matches(document));
+}
+
+function compileOperator(name: string, argument: unknown, context: Context): Matcher {
+  const { path, negated } = context;
+  if (name === '$exists') {
+    if (typeof argument !== 'boolean') throw badArgument(name, argument);
+    if (argument === negated) return (document) => isMissing(document, path);
+    return (document) => valueAt(document, path) !== undefined;
+  }
+  const isId = path.length === 1 && path[0] === '_id';
+  const holds =
+    quantifier(name, argument, context) ??
+    pattern(name, argument, context) ??
+    valueOperator(name, argument, isId ? 'code_units' : 'collated');
+  if (holds === undefined) throw unknownOperator(name);
+  return (document) => {
+    const value = valueAt(document, path);
+    return value !== undefined && holds(value) !== negated;
+  };
+}
+
+/** As in CouchDB, only an object can lack a field: `a.b` is neither present nor missing where `a` is null, a text or a list. */
+function isMissing(document: unknown, path: readonly string[]): boolean {
+  let value = document;
+  for (const part of path) {
+    const inner = valueAt(value, [part]);
+    if (inner === undefined) return isJsonObject(value);
+    value = inner;
+  }
+  return false;
+}
+
+/** Operators whose argument is a selector for the elements of the value. */
+function quantifier(name: string, argument: unknown, context: Context): ValueMatcher | undefined {
+  if (name !== '$elemMatch' && name !== '$allMatch' && name !== '$keyMapMatch') return undefined;
+  if (!isJsonObject(argument)) throw badArgument(name, argument);
+  const matches = compileCondition(argument, { ...context, path: [], negated: false });
+  switch (name) {
+    case '$elemMatch':
+      return (value) => Array.isArray(value) && value.some(matches);
+    case '$allMatch':
+      return (value) => Array.isArray(value) && value.length > 0 && value.every(matches);
+    case '$keyMapMatch':
+      return (value) => isJsonObject(value) && Object.keys(value).some(matches);
+  }
+}
+
+function pattern(name: string, argument: unknown, { compileRegex }: Context): ValueMatcher | undefined {
+  if (name !== '$regex') return undefined;
+  if (typeof argument !== 'string') throw badArgument(name, argument);
+  const matches = compileRegex(argument);
+  return (value) => typeof value === 'string' && matches(value);
+}
+
+function unknownOperator(name: string): TercetError {
+  return badRequest(`Invalid operator: ${name}`, 'invalid_operator');
+}
