@@ -3,6 +3,8 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { plantedBugs } from './canaries.ts';
+import { deviceBugs } from './device/canaries.ts';
+import { deviceProfile } from './device/run.ts';
 import { fillingBugs } from './filling/canaries.ts';
 import { fillingProfile } from './filling/run.ts';
 import { leaderlessBugs } from './leaderless/canaries.ts';
@@ -38,6 +40,7 @@ const strategies = [
   { profiles: [fillingProfile] as readonly string[], bugs: fillingBugs },
   { profiles: regionsProfileNames, bugs: regionsBugs },
   { profiles: [...streamProfiles.keys()], bugs: streamBugs },
+  { profiles: [deviceProfile] as readonly string[], bugs: deviceBugs },
 ] as const;
 
 /** An invalid command line. The message says how to correct it. */
@@ -62,14 +65,16 @@ export const usage = `Runs production replication code in a simulated world, bre
                   without a leader: ${leaderlessProfileNames.join(', ')};
                   with nodes that are emptied, join and move: ${fillingProfile};
                   with a leader in each region: ${regionsProfileNames.join(', ')};
-                  many databases between regions: ${[...streamProfiles.keys()].join(', ')}
+                  many databases between regions: ${[...streamProfiles.keys()].join(', ')};
+                  phones with replicas: ${deviceProfile}
   --nodes 3|5     the default takes turns: three for even seeds, five for odd ones;
                   with regions, 3 stands for two of them and 5 for three
   --canary NAME   ${Object.keys(plantedBugs).join(', ')};
                   of leaderless profiles ${Object.keys(leaderlessBugs).join(', ')};
                   of ${fillingProfile} ${Object.keys(fillingBugs).join(', ')};
                   of regions ${Object.keys(regionsBugs).join(', ')};
-                  of streams ${Object.keys(streamBugs).join(', ')}
+                  of streams ${Object.keys(streamBugs).join(', ')};
+                  of ${deviceProfile} ${Object.keys(deviceBugs).join(', ')}
   --trace LINES   how much of the trace to print on failure (${traceLinesDefault})
   --link 'URL'    replay a run of the laboratory instead, and compare its fingerprint
   --help

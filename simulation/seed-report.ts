@@ -2,6 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { noCanary, plantedBugs } from './canaries.ts';
+import { deviceProfile, runDevices } from './device/run.ts';
 import { fillingBugs, productionDecisions } from './filling/canaries.ts';
 import { fillingProfile, runFilling } from './filling/run.ts';
 import { leaderlessBugs, noLeaderlessCanary } from './leaderless/canaries.ts';
@@ -53,6 +54,7 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
   }
   const topology = streamProfiles.get(name);
   if (topology !== undefined) return runStream({ seed, nodes, seconds, topology, bug: streamBugNamed(bug) });
+  if (name === deviceProfile) return runDevices({ seed, nodes, seconds, bug });
   if (name === fillingProfile) {
     const decisions = { ...productionDecisions, ...fillingBugs[bug]?.canary };
     return runFilling({ seed, nodes, seconds, decisions });

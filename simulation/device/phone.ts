@@ -1,0 +1,162 @@
+/** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
+
+import { digest128 } from '../../src/client/sha256.ts';
+import { isUnsent, type Writing } from '../../src/device/core/entry.ts';
+import { refuse } from '../../src/device/core/offers.ts';
+import { firstPace, type PaceEvent } from '../../src/device/core/pace.ts';
+import { type Change, type Page, Pages } from '../../src/device/core/pages.ts';
+import { changeFor } from '../../src/device/core/pulled.ts';
+import { Receipts } from '../../src/device/core/receipts.ts';
+import type { SeededRandom } from '../random.ts';
+import { microsecondsOf, type World } from '../world.ts';
+import type { DeviceCore } from './canaries.ts';
+import type { SyncNode } from './node.ts';
+
+const refusal = { error: 'forbidden', reason: 'This person only reads.' };
+
+export class Phone {
+  readonly name: string;
+  pages = new Pages();
+  node: SyncNode;
+  /** The chance that a request is lost, and that an answer is. */
+  loss = 0;
+  isFull = false;
+  mayWrite = true;
+  requests = 0;
+  readonly #world: World;
+  readonly #nodes: readonly SyncNode[];
+  readonly #core: DeviceCore;
+  readonly #random: SeededRandom;
+  #stored: readonly Page[] = [];
+  /** The pages after the last durable write. */
+  #durable: readonly Page[] = [];
+  #pace = firstPace;
+  #receipts = new Receipts();
+  #life = 0;
+
+  constructor(name: string, world: World, nodes: readonly SyncNode[], core: DeviceCore) {
+    this.name = name;
+    this.#world = world;
+    this.#nodes = nodes;
+    this.#core = core;
+    this.#random = world.random.fork(name);
+    this.node = this.#random.pick(nodes);
+    this.restart();
+  }
+
+  get writing(): Writing {
+    return {
+      digest: digest128,
+      rule: this.pages.facts.rule && 'merge',
+      user: this.name,
+      ms: this.#world.now() / 1_000,
+      writer: this.name,
+    };
+  }
+
+  /** The battery is taken out. Writes that were not durable may be lost. */
+  restart(): void {
+    this.#life += 1;
+    if (this.#random.chance(0.5)) this.#stored = this.#durable;
+    this.pages = new Pages();
+    for (const page of this.#stored) this.pages.take(page);
+    this.#pace = firstPace;
+    this.#receipts = new Receipts();
+    this.step({ kind: 'wake' });
+  }
+
+  /** False when there is no room. */
+  store(change: Change | undefined, access: 'durable' | 'relaxed'): boolean {
+    if (change === undefined) return true;
+    if (this.isFull) return false;
+    const { added, removed } = this.pages.plan(change, 'first');
+    this.#stored = [
+      ...this.#stored.filter(({ number }) => !removed.includes(number)),
+      ...added.map(([page]) => page),
+    ];
+    if (access === 'durable') this.#durable = this.#stored;
+    for (const [page, entries] of added) this.pages.take(page, entries);
+    if (this.#open().some(isUnsent)) this.step({ kind: 'wish', work: 'push' });
+    return true;
+  }
+
+  step(event: PaceEvent): void {
+    this.#world.note(this.name, event.kind, event);
+    const { pace, start, wakeAfterMs } = this.#core.stepPace(this.#pace, event);
+    this.#pace = pace;
+    if (wakeAfterMs !== undefined) this.#after(wakeAfterMs, () => this.step({ kind: 'wake' }));
+    if (start !== undefined) this.#after(0, () => (start === 'pull' ? this.#pull() : this.#push()));
+  }
+
+  #pull(): void {
+    const { position } = this.pages.facts;
+    const stale = () => this.#open().filter(({ isStale }) => isStale);
+    const ids = stale().map(({ id }) => id);
+    this.#ask(
+      () => this.node.pull(position, ids),
+      (pulled) => {
+        const isStored = this.store(changeFor(this.pages, pulled, this.writing), 'relaxed');
+        if (pulled.end === 'more' || !stale().every(isUnsent)) this.step({ kind: 'wish', work: 'pull' });
+        this.#end(isStored);
+      },
+    );
+  }
+
+  #push(): void {
+    const { offerOf, sealed, taken } = this.#core;
+    const receipts = this.#receipts;
+    if (!this.store(receipts.doubted(this.node.name)?.(this.pages), 'durable')) return this.#end(false);
+    receipts.moveTo(this.node.name);
+    const unsent = this.#open().filter(isUnsent);
+    if (unsent.length === 0) return this.#end(true);
+    const entries = unsent.map(sealed);
+    if (entries.some((entry, at) => entry !== unsent[at]) && !this.store({ entries }, 'durable'))
+      return this.#end(false);
+    const offers = entries.map((entry) => receipts.shortened(offerOf(entry)));
+    this.#ask(
+      () => {
+        if (this.mayWrite) for (const offer of offers) this.node.take(offer);
+        return this.mayWrite;
+      },
+      (isTaken) => {
+        if (isTaken) receipts.add(offers, this.writing.ms);
+        const answered = offers.map((offer) =>
+          (isTaken ? taken : refuse)(this.pages.entry(offer.id), offer, refusal),
+        );
+        if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'wish', work: 'pull' });
+        this.#end(this.store({ entries: answered }, 'relaxed'));
+      },
+    );
+  }
+
+  #ask<Answer>(work: () => Answer, onAnswer: (answer: Answer) => void): void {
+    this.requests += 1;
+    this.#travel(() => {
+      const answer = work();
+      this.#travel(() => onAnswer(answer));
+    });
+  }
+
+  #travel(arrive: () => void): void {
+    this.#after(this.#random.between(1, 60), () => {
+      if (!this.#random.chance(this.loss)) return arrive();
+      this.node = this.#random.pick(this.#nodes);
+      this.step({ kind: 'ended', trouble: { state: 'offline', reason: 'lost' } });
+    });
+  }
+
+  #end(isStored: boolean): void {
+    this.step(
+      isStored ? { kind: 'ended' } : { kind: 'ended', trouble: { state: 'full', reason: 'no room' } },
+    );
+  }
+
+  #open() {
+    return [...this.pages.open.values()];
+  }
+
+  #after(ms: number, event: () => void): void {
+    const life = this.#life;
+    this.#world.after(microsecondsOf(ms), () => life === this.#life && event());
+  }
+}

@@ -1,0 +1,24 @@
+import { describe, expect, it } from 'vitest';
+import { deviceBugs } from '../../simulation/device/canaries.ts';
+import { runDevices } from '../../simulation/device/run.ts';
+import { nodesOfSeed } from '../../simulation/run.ts';
+
+const run = (seed: number, bug?: string) => runDevices({ seed, nodes: nodesOfSeed(seed), seconds: 2, bug });
+const seeds = (length: number) => Array.from({ length }, (_, at) => at + 1);
+
+describe('simulation of devices', () => {
+  it('keeps every promise', () => {
+    for (const seed of seeds(20)) expect(run(seed).failure, `seed ${seed}`).toBeUndefined();
+  });
+
+  it('has the same events in the same order when a seed is run again', () => {
+    expect(run(2).world.trace.fingerprint()).toBe(run(2).world.trace.fingerprint());
+  });
+
+  it.each(Object.entries(deviceBugs))('catches the planted bug %s', (name, { checker, explanation }) => {
+    const isCaught = seeds(100).some((seed) =>
+      run(seed, name).failure?.violations.some((found) => found.checker === checker),
+    );
+    expect(isCaught, explanation).toBe(true);
+  });
+});
