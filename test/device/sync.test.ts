@@ -219,6 +219,7 @@ describe('the rights of a person', () => {
       expect([await idsIn(notes), await idsIn(remote)]).toEqual([ids, ids]);
     }
     await remote.setAccess({ members: { names: ['ben'] } });
+    await notes.add({});
     await expect.poll(() => notes.sync.state).toBe('denied');
   });
 });
@@ -262,6 +263,29 @@ describe('the replica', () => {
     for (const each of [notes, remote]) await expect.poll(() => idsIn(each)).toEqual(['mine']);
   });
 
+  it('begins anew when a leaderless database may have forgotten deletions', async () => {
+    const { name } = await world.database({ strategy: 'leaderless' });
+    const { device } = world.phone('ann', name);
+    const pull = async (position?: string) => {
+      const answer = await device.request(`/${name}/_sync`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ position }),
+      });
+      return Object.assign(
+        {},
+        ...(await answer.text())
+          .trim()
+          .split('\n')
+          .map((line) => JSON.parse(line)),
+      );
+    };
+    await device.database(name).synced();
+    const { position } = await pull();
+    const expired = position.replace(/ \d{13} /, ` ${Date.now() - 1} `);
+    expect([await pull(position), await pull(expired)]).toMatchObject([{ anew: false }, { anew: true }]);
+  });
+
   it('fetches all attachments ahead when asked to', async () => {
     const { name, remote } = await world.database();
     await remote.attach(await remote.put({ _id: 'a' }), 'photo', new Blob(['pixels']));
@@ -278,7 +302,16 @@ describe('the replica', () => {
     ['_sync', { user: 'ben' }, 401],
     ['_may_write', {}, 400],
     ['_bulk_docs', { new_edits: false, docs: [], device: { user: 'ben' } }, 401],
-    ['_bulk_docs', { new_edits: false, docs: [], device: { parents: { '2-a': ['x'] } } }, 400],
+    ['_bulk_docs', { new_edits: false, docs: [], device: { merges: { '2-a': { parents: ['x'] } } } }, 400],
+    [
+      '_bulk_docs',
+      {
+        new_edits: false,
+        docs: [{ _id: 'a', _revisions: { start: 2, ids: ['c', 'a'] } }],
+        device: { merges: { '2-c': { parents: ['1-a', '1-b'] } } },
+      },
+      400,
+    ],
   ])('is refused at %s with %j', async (path, body, status) => {
     const { name } = await world.database({});
     const init = {
@@ -288,4 +321,22 @@ describe('the replica', () => {
     };
     expect((await world.phone('ann', name).device.request(`/${name}/${path}`, init)).status).toBe(status);
   });
+});
+
+// This comes last, because it ends a node.
+it('gives the next node an edit that the leader took and never passed on', async () => {
+  const { name, remote } = await world.database();
+  const lost = `${world.cluster.urls[0]}/${name}/_bulk_docs`;
+  const { notes } = world.phone('ann', name, {
+    fetch: async (url, init) => (url === lost ? Response.json([]) : fetch(url, init)),
+  });
+  const { ann, ben } = await world.pair({ n: 0 }, {});
+  await notes.put({ _id: 'a' });
+  await notes.sent();
+  expect(await idsIn(remote)).toEqual([]);
+  await world.cluster.nodes[0]!.close();
+  await ann.notes.update('a', patch({ n: 1 }));
+  await expect.poll(() => ben.notes.get('a')).toMatchObject({ n: 1 });
+  const other = world.phone('ben', name).notes;
+  await expect.poll(() => idsIn(other)).toEqual(['a']);
 });

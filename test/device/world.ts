@@ -56,14 +56,13 @@ export class DeviceWorld {
 
   /** Ben asks the nodes in the opposite order. Without a user, nobody is signed in. */
   phone(user: string | undefined, name: string, options: DatabaseOptions<Note> & DeviceOptions = {}) {
-    const line = { cutFrom: [] as readonly string[], requests: [] as string[] };
+    const line = { cutFrom: [] as readonly string[] };
     const urls = user === 'ben' ? this.cluster.urls.toReversed() : this.cluster.urls;
     const device = openDevice(urls, {
       storage: memoryStorage(),
       ...(user && { credentials: { name: user, password } }),
       async fetch(url, init) {
         if (line.cutFrom.some((each) => String(url).startsWith(each))) throw new TypeError('no network');
-        line.requests.push(String(url));
         return fetch(url, init);
       },
       ...options,

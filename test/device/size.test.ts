@@ -1,0 +1,14 @@
+import { gzipSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import { pageBundle } from '../client/page-bundle.ts';
+
+it('has at most 25 KB gzipped, without the two parts that come on demand: Yjs, and `$regex`', () => {
+  const external = ['*/text-rule.ts', '*/regex.ts'];
+  const code = pageBundle("export { openDevice } from './src/device/device.ts'", {
+    minify: true,
+    format: 'esm',
+    external,
+  });
+  expect(code.match(/\bimport\b./g)).toEqual(['import(', 'import(']);
+  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(25 * 1_024);
+});
