@@ -16,6 +16,7 @@ export const peerTitles: Readonly<Record<Peer, string>> = {
   'single-leader': 'Tercet with a leader',
   warm: 'Tercet later',
   couchdb: 'CouchDB',
+  pouchdb: 'PouchDB',
   hocuspocus: 'Hocuspocus',
   'etcd-http': 'etcd by HTTP',
   'etcd-grpc': 'etcd by gRPC',

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describeCommit, describeMachine } from './machine.ts';
 import { branches } from './parts/branches.ts';
+import { device } from './parts/device.ts';
 import { hashTree } from './parts/hash-tree.ts';
 import { leaderless } from './parts/leaderless.ts';
 import { liveEditing } from './parts/live-editing.ts';
@@ -38,6 +39,7 @@ const parts: readonly Part[] = [
   bulk,
   feeds,
   sync,
+  device,
   replicate,
   multiLeader,
   regions,

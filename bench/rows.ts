@@ -1,6 +1,7 @@
 /** The lines of the table: what each is called, its unit, what was aimed for. Values come from the parts. */
 
 import { type ClusterPeer, type ClusterRowId, clusterRows, peerTitles } from './cluster-rows.ts';
+import { deviceRows } from './device-rows.ts';
 import { peopleRows } from './people-rows.ts';
 import { type QueryRowId, queryRows } from './query-rows.ts';
 import { type QuorumRowId, quorumRows } from './quorum-rows.ts';
@@ -105,6 +106,7 @@ const rowDefinitions = {
     ...{ beside: 'hocuspocus', target: times(1) },
   },
   ...peopleRows,
+  ...deviceRows,
 } as const satisfies Record<string, RowDefinition>;
 
 export type RowId =
@@ -117,7 +119,7 @@ export type RowId =
 /** Systems of one node. */
 export type SystemName = 'tercet' | 'pouchdb-server' | 'couchdb';
 /** Other clusters, and databases of other strategies. */
-export type Peer = ClusterPeer | 'single-leader' | 'couchdb' | 'warm' | 'hocuspocus';
+export type Peer = ClusterPeer | 'single-leader' | 'couchdb' | 'warm' | 'hocuspocus' | 'pouchdb';
 export type ClusterName = 'tercet' | Peer;
 
 /** One round's value with its latencies where there are any. */
