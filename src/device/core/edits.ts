@@ -60,14 +60,7 @@ export function withOwn(entry: Entry, rev: Revision, made: Edit, { ms, user }: W
   const before = readHistory(entry.history);
   if (nodeOf(before, rev)) return entry;
   const { graph } = addRevision(before, { revision: rev, parents, deleted, stored: false });
-  const version: HeldVersion = {    rev,
-    body,
-    attachments,
-    user,
-    ms,
-    isOwn: true,
-    draft,
-  };
+  const version: HeldVersion = { rev, body, attachments, user, ms, isOwn: true, draft };
   return withGraph(
     { ...entry, versions: [...entry.versions, version], unsent: [rev, ...(entry.unsent ?? [])] },
     graph,

@@ -65,16 +65,18 @@ function place(entry: Entry, saving: Save, writing: Writing): Saved {
   if (side && body !== undefined) {
     if (body === side.body) return { entry, rev: side.rev };
     const next = { parents: [side.rev], body, attachments: side.attachments, draft };
-    return draft && side.draft === draft
-      ? replace(entry, next, side, writing)
-      : edit(entry, next, writing);
+    return draft && side.draft === draft ? replace(entry, next, side, writing) : edit(entry, next, writing);
   }
   const base = refused ? refused.base : saving.rev;
   const { attachments, body: stored = '{}' } = refused ?? versionIn(entry, base) ?? side ?? {};
   // An edit of a deleted document brings it back.
   const parents = (entry.history && parentsFor(entry, undefined)) || (base ? [base] : []);
   const marked = entry.refused?.map((each) => (each === refused ? { ...each, isContinued: true } : each));
-  return edit({ ...entry, refused: marked }, { parents, body: unrounded(saving.wanted, stored), attachments, draft }, writing);
+  return edit(
+    { ...entry, refused: marked },
+    { parents, body: unrounded(saving.wanted, stored), attachments, draft },
+    writing,
+  );
 }
 
 function upgraded(id: string, side: Version, { shown }: Writing): Version {
