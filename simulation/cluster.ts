@@ -265,7 +265,7 @@ export class Cluster {
    * The machine of a dead process closes its connections at once, and refuses new ones. Others often learn of the crash that
    * way, unless the machine failed too.
    */
-  #tellOfCrash({ id, name }: SimulatedNode): void {
+  tellGone({ id, name }: SimulatedNode): void {
     for (const node of this.nodes.filter((other) => other.name !== name)) {
       const delay = microsecondsOf(this.#closures.next() * closureMsMax);
       if (!this.#closures.chance(0.7) || !this.network.areConnected(name, node.name)) continue;
@@ -279,7 +279,7 @@ export class Cluster {
   #observer() {
     return {
       seeStart: ({ name }: SimulatedNode) => this.hosts?.start(name),
-      seeCrash: (node: SimulatedNode) => this.#tellOfCrash(node),
+      seeCrash: (node: SimulatedNode) => this.tellGone(node),
       seeNode: (node: SimulatedNode) => this.#seeNode(node),
       seeApplied: (node: SimulatedNode, entries: readonly Entry[]) => {
         for (const entry of entries) this.#seeApplied(node, entry);

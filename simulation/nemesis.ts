@@ -147,6 +147,8 @@ export class Nemesis {
         return this.#crash(this.#cluster.nodes);
       case 'pause':
         return this.#pause(this.#victim());
+      case 'false_alarm':
+        return this.#cluster.tellGone(this.#cluster.leader() ?? this.#victim());
       case 'cut_link':
         return this.#cutLink();
       case 'partition':
@@ -158,6 +160,7 @@ export class Nemesis {
       case 'wipe_again':
       case 'hasty_vote':
       case 'at_vote':
+      case 'pacing':
       case 'witness':
         // These faults wait for their moments, see start(), or last for the whole run.
         return;

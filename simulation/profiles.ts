@@ -45,6 +45,10 @@ export const faultKinds = [
   'hasty_vote',
   /** A node stops for good as it gets its vote, or the leader crashes and is cut off as it gives the vote. */
   'at_vote',
+  /** Some nodes hear that a leader is gone although it lives, as when its pulse is late. */
+  'false_alarm',
+  /** For the whole run, groups rest and hold the news of commits, and clients may think for long. */
+  'pacing',
 ] as const;
 
 /** Faults with profiles of their own, which `all` leaves out. */
@@ -56,6 +60,8 @@ const ownStories: readonly FaultKind[] = [
   'demotion',
   'hasty_vote',
   'at_vote',
+  'false_alarm',
+  'pacing',
 ];
 
 export type FaultKind = (typeof faultKinds)[number];
@@ -110,6 +116,10 @@ const profiles: Readonly<Record<string, Profile>> = {
     ],
     gapMsMin: 10,
     gapMsMax: 250,
+  },
+  pacing: {
+    ...usual,
+    faults: ['pacing', 'false_alarm', 'crash', 'pause', 'partition', 'bad_links', 'transfer'],
   },
   'figure-8': { ...usual, faults: ['figure_8'] },
   wipe: { ...usual, faults: ['wipe', 'crash', 'partition', 'membership', 'transfer'] },

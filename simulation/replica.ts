@@ -10,6 +10,7 @@
  */
 
 import { assert } from '../src/errors.ts';
+import { CommitNews } from '../src/log/group/commit-news.ts';
 import { Driver, type Settled } from '../src/log/group/driver.ts';
 import {
   type CommitOperations,
@@ -40,6 +41,7 @@ import { electors } from '../src/log/group/raft/membership.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import { createRaft, mayInstall, raftCore, statePoint } from '../src/log/group/raft/raft.ts';
 import type { LeaderRole, Raft, RaftOptions } from '../src/log/group/raft/state.ts';
+import { restTicksOf } from '../src/log/group/raft/state.ts';
 import { majorityOf, reachedBy } from '../src/replication/quorum.ts';
 import type { Core, NodeId } from '../src/replication/strategy.ts';
 import type { Clock, Random } from '../src/runtime/ports.ts';
@@ -65,6 +67,8 @@ import { WriteDesk, type WriteDeskPorts } from './write-desk.ts';
 export interface ReplicaSettings {
   readonly raft: RaftOptions;
   readonly tickMs: number;
+  /** Whether the replica rests and holds the news of commits, as that of a real node does. */
+  readonly isPaced?: boolean;
   /** Number of applied entries that stay in the log when it is truncated. */
   readonly logEntriesKept: number;
   readonly recoveredOfferMs: number;
@@ -120,6 +124,7 @@ export class Replica {
   readonly #recovering = new Map<number, () => void>();
   /** The driver may put work for the disk off. These run it with the cause of the last step that asked for it. */
   readonly #asked = { persist: atOnce, apply: atOnce };
+  readonly #news: CommitNews;
   #nextId = 1;
   #truncatedThrough = 0;
   /** The commit index when the node last took its present role. */
@@ -136,14 +141,17 @@ export class Replica {
     this.#truncatedThrough = log.found.start;
     const core = raftCore(this.#raft);
     this.#core = this.#watched(canary.core?.(core, this.#raft) ?? core);
+    const send = (to: NodeId, message: RaftMessage) => ports.send(to, { kind: 'raft', message });
+    this.#news = new CommitNews(ports.clock, send);
     this.#driver = new Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>({
       core: this.#core,
       tickMs: settings.tickMs,
+      restTicks: settings.isPaced ? restTicksOf(settings.raft) : 1,
       ports: {
         clock: ports.clock,
         random: ports.random,
         diskSilentMs: ports.diskSilentMs,
-        send: (to, message) => ports.send(to, { kind: 'raft', message }),
+        send: settings.isPaced ? (to, message) => this.#news.send(to, message) : send,
         persist: (writes, settled) => this.#asked.persist(() => this.#persist(writes, settled)),
         apply: (entries, settled) => this.#asked.apply(() => this.#apply(entries, settled)),
         notice: (notice) => this.#notice(notice),
@@ -163,6 +171,7 @@ export class Replica {
 
   stop(): void {
     this.#driver.stop();
+    this.#news.stop();
   }
 
   receive(from: string, message: NodeMessage): void {

@@ -111,7 +111,7 @@ function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
     cluster,
     clients: random.between(2, 6),
     documents: random.between(1, 4),
-    thinkMsMax: random.pick([20, 60, 200]),
+    thinkMsMax: random.pick(faults.includes('pacing') ? [5, 200, 4_000] : [20, 60, 200]),
   });
   const nemesis = new Nemesis({ world, cluster, operator, profile, faults, canary });
   const transacting = Array.from(
@@ -126,6 +126,7 @@ export function settingsFrom(world: World, faults: readonly FaultKind[]): Replic
   const random = world.random.fork('settings');
   return {
     tickMs: 25,
+    isPaced: faults.includes('pacing'),
     // The writes of the losing side of a forced membership are recovered from its log.
     logEntriesKept: faults.includes('force') ? 100_000 : random.pick([5, 20, 200]),
     recoveredOfferMs: 300,

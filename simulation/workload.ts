@@ -22,6 +22,8 @@ export interface WorkloadOptions {
   readonly thinkMsMax: number;
 }
 
+/** The probe must try enough writes in its time, however slow the other clients are. */
+const probeThinkMsMax = 200;
 const timeoutMsMin = 300;
 const timeoutMsMax = 2_000;
 const retriesMax = 4;
@@ -107,7 +109,8 @@ class Client {
   }
 
   think(): void {
-    const delay = microsecondsOf(this.#random.next() * this.#shared.thinkMsMax);
+    const thinkMsMax = Math.min(this.#shared.thinkMsMax, this.#isProbe ? probeThinkMsMax : Infinity);
+    const delay = microsecondsOf(this.#random.next() * thinkMsMax);
     this.#shared.world.after(delay, () => {
       if (!this.#shared.isRunning()) return;
       this.#calls += 1;

@@ -74,6 +74,15 @@ describe('simulation: three and five nodes under every fault', () => {
     ).toBeUndefined();
   });
 
+  it.each([1, 2, 3, 4])(
+    'keeps every promise at rest, with held commits and false alarms: seed %i',
+    (seed) => {
+      expect(
+        failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'pacing' }),
+      ).toBeUndefined();
+    },
+  );
+
   it.each(keptSeeds())('seed $seed of $nodes nodes under $profile: $cause', (chosen) => {
     expect(failureOf(chosen)).toBeUndefined();
   });
