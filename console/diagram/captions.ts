@@ -29,7 +29,10 @@ export function eventCaption(plane: Plane, event: Arrow | Mark): Caption {
   const caption = { text: event.label, kind: 'event' } as const;
   if ('lane' in event) {
     const { x, y } = plane.point(event.lane, event.at);
-    return { ...caption, places: [-14, 14].map((shift) => ({ x, y: y + shift })) };
+    // The words stand before their mark, where the cursor has uncovered them, and on the side that has fewer lines.
+    const before = plane.isDown ? x : x - textWidth(event.label) / 2;
+    const shifts = !plane.isDown && y > plane.height / 2 ? [14, -14] : [-14, 14];
+    return { ...caption, places: shifts.map((shift) => ({ x: before, y: y + shift })) };
   }
   const [from, to] = [plane.point(event.from, event.at), plane.point(event.to, event.endsAt)];
   return { ...caption, places: [0.5, 0.75, 0.25].map((part) => between(from, to, part)) };

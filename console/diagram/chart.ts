@@ -39,6 +39,7 @@ export interface Arrow extends Incident {
 
 /** An event in one place, such as a write that reaches the disk. */
 export interface Mark extends Incident {
+  /** Empty: the event concerns all lanes. */
   readonly lane: string;
   /** A mark that is quiet is drawn only as a cause of the chosen event. */
   readonly weight?: 'strong' | 'quiet' | undefined;

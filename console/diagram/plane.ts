@@ -31,15 +31,21 @@ export function planeOf(chart: Chart, scale: Scale, room: { width: number; laneG
   const time = isDown
     ? { start: 40, length: Math.min(2_400, Math.max(520, scale.units * 18)) }
     : { start: 92, length: width - 112 };
-  const space = isDown ? { start: 52, length: width - 56 } : { start: 4, length: count * room.laneGap };
-  const lanes = new Map(chart.lanes.map(({ name }, index) => [name, ((index + 0.5) / count) * space.length]));
+  const space = isDown ? { start: 52, length: width - 56 } : { start: 0, length: count * room.laneGap + 22 };
+  const margin = isDown ? 0 : 11;
+  const lanes = new Map(
+    chart.lanes.map(({ name }, index) => [
+      name,
+      margin + ((index + 0.5) / count) * (space.length - 2 * margin),
+    ]),
+  );
   const along = (at: number) => time.start + scale.shareOf(at) * time.length;
   return {
     isDown,
     width,
     height: 18 + (isDown ? time.start + time.length : space.start + space.length),
     point(lane, at) {
-      const side = space.start + (lanes.get(lane) ?? 0);
+      const side = space.start + (lanes.get(lane) ?? (isDown ? space.length / 2 : 21));
       return isDown ? { x: side, y: along(at) } : { x: along(at), y: side };
     },
     across({ from, to }) {

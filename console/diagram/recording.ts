@@ -8,7 +8,7 @@ export function recordingLink(chart: Chart): string {
 
 const incident = { id: 'number', at: 'number', label: 'string' };
 const shapes = {
-  lanes: { countMax: 16, fields: { name: 'string', label: 'string' } },
+  lanes: { countMax: 64, fields: { name: 'string', label: 'string' } },
   arrows: { countMax: 2_000, fields: { ...incident, from: 'lane', to: 'lane', endsAt: 'number' } },
   marks: { countMax: 2_000, fields: { ...incident, lane: 'lane' } },
   bands: { countMax: 2_000, fields: { lane: 'lane', from: 'number', to: 'number', kind: 'string' } },
@@ -28,6 +28,9 @@ export function parseRecording(text: string): Chart {
       if (items.every((item) => fits(item?.[field], type))) continue;
       throw new Error(`In the ${name} of a recording, "${field}" must be a ${type}.`);
     }
+  }
+  if ((chart as Chart).bands.some(({ label = '' }) => !fits(label, 'string'))) {
+    throw new Error('In the bands of a recording, "label" must be a string.');
   }
   if (!Number.isFinite(chart.from) || !Number.isFinite(chart.to) || chart.from >= chart.to) {
     throw new Error('A recording must begin before it ends.');

@@ -15,11 +15,12 @@ export interface Scale {
   timeOf(share: number): number;
 }
 
+const linearUnits = 20;
 const flightUnitsMin = 0.5;
 const foldFlightsMin = 4;
 
 export function linearScale({ from, to }: Pick<Chart, 'from' | 'to'>): Scale {
-  return scaleThrough([from, Math.max(to, from + 1)], [1], []);
+  return scaleThrough([from, Math.max(to, from + 1)], [linearUnits], []);
 }
 
 export function foldedScale({ arrows, marks, from, to }: Chart): Scale {

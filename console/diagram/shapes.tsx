@@ -23,20 +23,25 @@ export function LaneShape({ plane, lane, chart }: { plane: Plane; lane: Lane; ch
 
 const bandWidths = { leads: 14, holds: 14, follows: 4, waits: 6, off: 14, cut: 20 };
 
-export function BandShape({ plane, band }: { plane: Plane; band: Band }) {
+/** The ground of a band lies below the arrows, and its label above them. */
+export function BandShape({ plane, band, layer }: { plane: Plane; band: Band; layer: 'ground' | 'label' }) {
   const [from, to] = [plane.point(band.lane, band.from), plane.point(band.lane, band.to)];
   const length = to.x - from.x + to.y - from.y;
   const width = bandWidths[band.kind];
   const label = band.label ?? '';
   const hasRoom = width === bandWidths.leads && textWidth(label) + 12 < length;
+  if (layer === 'label' && !hasRoom) return null;
   return (
     <g
       class={`st-band st-${band.kind} ${epochClass(band.epoch)}`}
       transform={`translate(${from.x} ${from.y}) rotate(${plane.isDown ? 90 : 0})`}
     >
       <title>{label}</title>
-      <rect y={-width / 2} width={Math.max(0, length)} height={width} rx={3} />
-      {hasRoom && <text x={8}>{label}</text>}
+      {layer === 'label' ? (
+        <text x={8}>{label}</text>
+      ) : (
+        <rect y={-width / 2} width={Math.max(0, length)} height={width} rx={3} />
+      )}
     </g>
   );
 }
@@ -53,28 +58,38 @@ export function EventShape({
   return (
     <g class={`st-event st-${event.weight ?? 'plain'} ${isCause ? 'st-cause' : ''}`} data-event={event.id}>
       <title>{event.label}</title>
-      {'lane' in event ? markShape(plane.point(event.lane, event.at)) : arrowShape(plane, event)}
+      {'lane' in event ? markShape(plane, event) : arrowShape(plane, event)}
     </g>
   );
 }
 
-function markShape({ x, y }: Point) {
+function markShape(plane: Plane, { lane, at }: Mark) {
+  if (lane === '') {
+    const { x, y, width, height } = plane.across({ from: at, to: at });
+    return <path stroke-dasharray="2 3" d={`M${x} ${y}l${width} ${height}`} />;
+  }
+  const { x, y } = plane.point(lane, at);
   return <path class="st-mark" d={`M${x} ${y - 6}l6 6l-6 6l-6 -6z`} />;
+}
+
+/** Computed, because the browser would visit a transform of each arrow in every frame. */
+function head(from: Point, to: Point): string {
+  const angle = Math.atan2(to.y - from.y, to.x - from.x);
+  const barbs = [angle - 0.38, angle + 0.38].map(
+    (turn) => `${to.x - 5.5 * Math.cos(turn)} ${to.y - 5.5 * Math.sin(turn)}`,
+  );
+  return `M${to.x} ${to.y}L${barbs.join('L')}z`;
 }
 
 function arrowShape(plane: Plane, arrow: Arrow) {
   const from = plane.point(arrow.from, arrow.at);
   const to = between(from, plane.point(arrow.to, arrow.endsAt), arrow.isLost ? 0.6 : 1);
-  const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
+
   return (
     <>
       <path class="st-reach" d={line(from, to)} />
-      <path d={line(from, to)} />
-      {arrow.isLost ? (
-        <path class="st-loss" d={`M${to.x - 3} ${to.y - 3}l6 6m0 -6l-6 6`} />
-      ) : (
-        <path d="M-1 0l-5 -2v4z" transform={`translate(${to.x} ${to.y}) rotate(${degrees})`} />
-      )}
+      <path d={line(from, to) + (arrow.isLost ? '' : head(from, to))} />
+      {arrow.isLost && <path class="st-loss" d={`M${to.x - 3} ${to.y - 3}l6 6m0 -6l-6 6`} />}
     </>
   );
 }

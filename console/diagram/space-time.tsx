@@ -38,7 +38,7 @@ export function SpaceTime(props: SpaceTimeProps) {
 
 function Drawing(props: SpaceTimeProps & { readonly width: number }) {
   const { chart, chosen, labelled, width, scale = linearScale(chart) } = props;
-  const laneGap = labelled ? 60 : Math.max(22, Math.min(36, 170 / chart.lanes.length));
+  const laneGap = labelled ? 60 : Math.max(18, Math.min(36, (innerHeight * 0.18) / chart.lanes.length));
   const plane = planeOf(chart, scale, { width, laneGap });
   const track = plane.across(chart);
   const causes = useMemo(() => new Set(causesOf(chart, chosen)), [chart, chosen]);
@@ -70,13 +70,16 @@ function Drawing(props: SpaceTimeProps & { readonly width: number }) {
           <LaneShape key={lane.name} plane={plane} lane={lane} chart={chart} />
         ))}
         {chart.bands.map((band) => (
-          <BandShape key={band} plane={plane} band={band} />
+          <BandShape key={band} plane={plane} band={band} layer="ground" />
         ))}
         <g class={causes.size > 0 ? 'st-explaining' : ''}>
           {events.map((event) => (
             <EventShape key={event.id} plane={plane} event={event} isCause={causes.has(event)} />
           ))}
         </g>
+        {chart.bands.map((band) => (
+          <BandShape key={band} plane={plane} band={band} layer="label" />
+        ))}
         {captions.map(({ text, kind, x, y, width, height }) => (
           <text key={`${x} ${y}`} class={`st-caption st-of-${kind}`} x={x + width / 2} y={y + height / 2}>
             {text}
