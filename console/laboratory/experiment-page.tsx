@@ -4,12 +4,14 @@ import { useSignalEffect } from '@preact/signals';
 import { dictionary } from '../../examples/shared/language.ts';
 import type { Experiment } from './experiment/experiment.ts';
 import { say } from './experiment/names.ts';
+import { settingsText } from './experiment/sentences.ts';
 import { PersonFigure } from './figures/person.tsx';
 import { ReplicaFigure } from './figures/replica.tsx';
 import { Acting } from './panels/acting.tsx';
 import { Chapters } from './panels/chapters.tsx';
 import { Details } from './panels/details.tsx';
 import { JustNow, Why } from './panels/events.tsx';
+import { QuorumPanel } from './panels/quorum.tsx';
 import { Stage } from './stage/stage.tsx';
 import { Switch } from './theatre/switch.tsx';
 import { Theatre } from './theatre/theatre.tsx';
@@ -32,9 +34,8 @@ export function ExperimentPage({ experiment }: { experiment: Experiment }) {
     return () => clearTimeout(timer);
   });
   useSignalEffect(() => {
-    if (player.stops.peek()[player.stop.value]?.restMs === Infinity && player.chosen.peek() === undefined) {
-      if (experiment.run.peek().choices.actions.length === 0) panel.value = 'story';
-    }
+    const isAsking = player.stops.peek()[player.stop.value]?.restMs === Infinity;
+    if (isAsking && player.chosen.peek() === undefined) panel.value = 'story';
   });
   useSignalEffect(() => {
     if (player.chosen.value !== undefined) panel.value = 'why';
@@ -56,14 +57,17 @@ function Scene({ experiment }: { experiment: Experiment }) {
   const state = experiment.state.value;
   return (
     <>
-      {scenario.stories.length > 1 && (
-        <Switch
-          label={words().variant}
-          options={scenario.stories.map(({ label = scenario.title }, index) => [index, say(label)])}
-          value={scenario.stories.indexOf(story)}
-          onChange={(index) => location.assign(experiment.freshHash({ story: index }))}
-        />
-      )}
+      <header>
+        <small>{settingsText(story.setup, state.quorum)}</small>
+        {scenario.stories.length > 1 && (
+          <Switch
+            label={words().variant}
+            options={scenario.stories.map(({ label = scenario.title }, index) => [index, say(label)])}
+            value={scenario.stories.indexOf(story)}
+            onChange={(index) => location.assign(experiment.freshHash({ story: index }))}
+          />
+        )}
+      </header>
       {warning.value && (
         <p class="note warn" role="alert">
           {say(warning.value)}
@@ -84,6 +88,7 @@ function Scene({ experiment }: { experiment: Experiment }) {
 
 function Panel({ experiment }: { experiment: Experiment }) {
   const { player, panel } = experiment;
+  const hasSliders = panel.value === 'story' && experiment.story.survey !== undefined;
   const chapter = experiment.run.value.chapters[player.stop.value];
   return (
     <>
@@ -104,10 +109,14 @@ function Panel({ experiment }: { experiment: Experiment }) {
         {panel.value === 'story' && <Chapters experiment={experiment} />}
         {panel.value === 'act' && <Acting experiment={experiment} />}
         {panel.value === 'why' && (
-          <Why player={player} details={(id) => <Details run={experiment.run.value} id={id} />} />
+          <Why player={player} details={(id) => <Details experiment={experiment} id={id} />} />
         )}
       </div>
-      {panel.value !== 'act' && <JustNow player={player} />}
+      {hasSliders ? (
+        <QuorumPanel experiment={experiment} />
+      ) : (
+        panel.value !== 'act' && <JustNow player={player} />
+      )}
     </>
   );
 }

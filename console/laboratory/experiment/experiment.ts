@@ -1,7 +1,7 @@
 /** One open story: its run, the person's actions and guesses, and the link that holds them. */
 
 import { batch, computed, type Signal, signal } from '@preact/signals';
-import { LaboratoryError, limits } from '../../../simulation/laboratory/limits.ts';
+import { checkWhole, LaboratoryError, limits } from '../../../simulation/laboratory/limits.ts';
 import { type Link, renderLink } from '../../../simulation/laboratory/link.ts';
 import type { Run, Scenario, Story, Text } from '../../../simulation/laboratory/run.ts';
 import type { Action, Choices, Quorum, TimedAction } from '../../../simulation/laboratory/setup.ts';
@@ -42,7 +42,7 @@ export class Experiment {
   constructor(scenario: Scenario, link: Link) {
     const { scenario: _, story, at, fingerprint, ...choices } = link;
     this.scenario = scenario;
-    this.story = storyOf(scenario, story);
+    this.story = scenario.stories[checkWhole('story', story, 0, scenario.stories.length - 1)]!;
     this.run = signal(this.story.play(choices));
 
     this.player = new Player(
@@ -67,6 +67,8 @@ export class Experiment {
   }
 
   setQuorum({ n, r, w }: Quorum): void {
+    // All steps of one drag then fall on one moment, and count as one action.
+    this.player.pause();
     this.act({ kind: 'quorum', n, r: Math.min(r, n), w: Math.min(w, n) }, ({ kind }) => kind === 'quorum');
   }
 
@@ -119,20 +121,15 @@ export class Experiment {
 
   #stops(): Stop[] {
     let at = -1;
-    return this.run.value.chapters.map((chapter, index) => {
+    const { chapters, choices } = this.run.value;
+    return chapters.map((chapter, index) => {
       // Each of two chapters that begin together needs a moment in which it is shown.
       at = Math.max(at + 1, chapter.at);
-      const isAsking = chapter.question && this.guesses.value[index] === undefined;
-      return { at, restMs: isAsking ? Infinity : chapter.text.en.length * readingMsPerLetter };
+      const isOpen = this.guesses.value[index] === undefined && choices.actions.length === 0;
+      if (chapter.question && isOpen) return { at, restMs: Infinity };
+      // The last messages land while the person reads the last chapter.
+      const isLast = index === chapters.length - 1 && choices.actions.length === 0;
+      return { at, restMs: isLast ? 0 : chapter.text.en.length * readingMsPerLetter };
     });
   }
-}
-
-function storyOf({ stories }: Scenario, index: number): Story {
-  const story = stories[index];
-  if (story) return story;
-  throw new LaboratoryError({
-    en: `This scenario has no story ${index}.`,
-    ko: `이 시나리오에는 ${index}번 이야기가 없습니다.`,
-  });
 }

@@ -19,7 +19,7 @@ export const incidents = dictionary({
   ko: {
     timer: '타이머 만료',
     persisted: '디스크 기록 완료',
-    cut: '유실: 회선이 끊김',
+    cut: '유실: 연결이 끊김',
     down: '유실: 받는 쪽이 꺼짐',
   },
 });

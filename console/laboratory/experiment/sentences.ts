@@ -2,16 +2,17 @@
 
 import { dictionary } from '../../../examples/shared/language.ts';
 import type { NodeState, Told } from '../../../simulation/laboratory/happening.ts';
-import type { Action } from '../../../simulation/laboratory/setup.ts';
-import { roleName } from '../../diagram/epochs.ts';
-import { listOf, nameOf } from './names.ts';
+import { strategyLabels } from '../../../simulation/laboratory/scenarios/strategy-labels.ts';
+import type { Action, Quorum, Setup } from '../../../simulation/laboratory/setup.ts';
+import { roleName, roleSymbol } from '../../diagram/epochs.ts';
+import { listOf, nameOf, say } from './names.ts';
 
 export const verbs = dictionary<Record<Action['kind'], string>>({
   en: {
     kill: 'Kill',
     restart: 'Restart',
-    pause: 'Freeze',
-    resume: 'Wake',
+    pause: 'Pause',
+    resume: 'Resume',
     promote: 'Promote',
     isolate: 'Cut off',
     rejoin: 'Reconnect',
@@ -41,7 +42,7 @@ export const verbs = dictionary<Record<Action['kind'], string>>({
     quorum: '정족수',
     begin: '실행 시작',
     heal: '모두 복구',
-    leave: '대본 끝내기',
+    leave: '각본 끝내기',
     write: '쓰기',
     read: '읽기',
   },
@@ -54,6 +55,7 @@ export const terms = dictionary({
     phone: 'phone',
     epoch: 'epoch',
     nothing: 'nothing',
+    empty: 'no data yet',
     kept: 'to hand over',
     conflict: 'conflict',
     branch: 'closed branch',
@@ -66,6 +68,7 @@ export const terms = dictionary({
     phone: '휴대폰',
     epoch: '에포크',
     nothing: '없음',
+    empty: '아직 데이터 없음',
     kept: '전달 대기',
     branch: '닫힌 가지',
     conflict: '충돌',
@@ -107,7 +110,7 @@ export function actionText(action: Action): string {
   const verb = verbs()[action.kind];
   switch (action.kind) {
     case 'write':
-      return `${verb} ${listOf([action.value])}`;
+      return `${verb}: ${listOf([action.value])}`;
     case 'cut':
     case 'mend':
       return `${verb} ${action.isOneWay ? '→' : '⇄'} ${nameOf(action.to)}`;
@@ -120,6 +123,11 @@ export function actionText(action: Action): string {
     default:
       return verb;
   }
+}
+
+export function settingsText({ strategy, settings }: Setup, quorum: Quorum | undefined): string {
+  const rule = quorum ? actionText({ kind: 'quorum', ...quorum }) : settings.ack;
+  return [say(strategyLabels[strategy]), rule].filter(Boolean).join(' · ');
 }
 
 export function skewText({ ms, percent = 100 }: { ms: number; percent?: number }): string {
@@ -138,6 +146,8 @@ export function shownRole({ status, role }: NodeState) {
 
 export function roleText(state: NodeState): string {
   const role = shownRole(state);
+  // A paused leader still believes that it leads.
+  if (role === 'paused' && state.role === 'leader') return `${roleName(role)} ${roleSymbol(state.role)}`;
   return role === 'replica' || role === 'stand_in' || role === 'phone' ? terms()[role] : roleName(role);
 }
 

@@ -9,18 +9,22 @@ import { terms } from '../experiment/sentences.ts';
 import { RevisionGraph } from './revision-graph.tsx';
 
 const cellsMax = 5;
+const valuesMax = 3;
 
 export function Log({ cells }: { cells: readonly LogCell[] }) {
   return (
     <span class="lab-log">
-      {cells.slice(-cellsMax).map(({ index, epoch, value, isCommitted }) => (
+      {cells.slice(-cellsMax).map(({ index, epoch, value, isCommitted, isBranch }) => (
         <span
           key={`${index} ${epoch}`}
           class={epochClass(epoch)}
           data-committed={isCommitted}
           title={`${terms().epoch} ${epoch}`}
         >
-          <small>{index}</small>
+          <small>
+            {index}
+            {value !== undefined && ` e${epoch}`} {isBranch && <GitBranch />}
+          </small>
           {value === undefined ? `★${epoch}` : nameOf(value)}
         </span>
       ))}
@@ -32,18 +36,19 @@ export function Documents({ documents, colours }: { documents: readonly ShownDoc
   return documents.map(({ id, values, graph = [], branches = [] }) => (
     <span key={id} class="lab-document">
       <small>{nameOf(id)}</small>
-      {values.map((value, index) => (
+      {values.slice(0, valuesMax).map((value, index) => (
         <b key={`${index} ${value}`} class={`lab-value ${epochClass(colours.get(value))}`}>
           {index > 0 && <GitBranch />}
           {nameOf(value)}
         </b>
       ))}
-      {branches.map((value) => (
+      {values.length > valuesMax && <small>+{values.length - valuesMax}</small>}
+      {branches.slice(-valuesMax).map((value) => (
         <span key={value} class="lab-tag" title={terms().branch}>
           <GitBranch /> {nameOf(value)}
         </span>
       ))}
-      {graph.length > (documents.length > 1 ? 1 : 0) && <RevisionGraph graph={graph} colours={colours} />}
+      {graph.length > 1 && <RevisionGraph graph={graph} colours={colours} />}
     </span>
   ));
 }

@@ -77,7 +77,7 @@ export function Bubble({ experiment, state, place }: FigureProps) {
   if (!answer) return null;
   const { copies, request, event, asked } = answer;
   const [Sign, tone] = signs[answer.outcome];
-  const nodes = setup.places.filter(({ kind }) => kind === 'node');
+  const nodes = setup.places.filter(({ kind }) => kind !== 'client');
   return (
     <button type="button" class={`lab-bubble ${tone}`} onClick={() => experiment.explain(event)}>
       <b>
@@ -85,12 +85,14 @@ export function Bubble({ experiment, state, place }: FigureProps) {
       </b>
       <small>
         {copies.length > 0 && (
-          <span>
-            {nodes.map(({ name }) => (
-              <i key={name} title={nameOf(name)} data-has={copies.includes(name)} />
-            ))}{' '}
-            {words()[request](copies.length)}
-          </span>
+          <>
+            <span>
+              {nodes.map(({ name }) => (
+                <i key={name} title={nameOf(name)} data-has={copies.includes(name)} />
+              ))}
+            </span>
+            <span>{words()[request](copies.length)}</span>
+          </>
         )}{' '}
         <span>{durationText(events[event]!.at - events[asked]!.at)}</span>
       </small>

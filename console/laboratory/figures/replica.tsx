@@ -1,10 +1,11 @@
 /** A node or a phone: its role, its data, its faults, and the two switches that people reach for first. */
 
-import { Clock, Mail, Plane, Plug, Power, Smartphone, Snail, Unplug, Wifi } from 'lucide-preact';
+import { Clock, Mail, MapPin, Plane, Plug, Power, Smartphone, Snail, Unplug, Wifi } from 'lucide-preact';
 import { epochClass, roleSymbol } from '../../diagram/epochs.ts';
 import { isCutOff } from '../experiment/bands.ts';
 import { listOf, nameOf } from '../experiment/names.ts';
 import { actionText, factsOf, roleText, shownRole, skewText, terms, verbs } from '../experiment/sentences.ts';
+import { facingRegions } from '../stage/seats.ts';
 import { IconButton } from '../theatre/icon-button.tsx';
 import { Documents, Log } from './contents.tsx';
 import { Bubble, type FigureProps } from './person.tsx';
@@ -13,6 +14,7 @@ export function ReplicaFigure(props: FigureProps) {
   const { experiment, state, place } = props;
   const node = state.nodes[place.name]!;
   const name = nameOf(place.name);
+  const region = facingRegions(experiment.story.setup.places).length === 0 && place.region;
   const role = shownRole(node);
   const epoch = node.log && node.status !== 'down' ? node.epoch : undefined;
   return (
@@ -21,18 +23,21 @@ export function ReplicaFigure(props: FigureProps) {
         <header>
           {place.kind === 'phone' && <Smartphone aria-hidden="true" />}
           <b>{name}</b>
-          <span>
-            <span aria-hidden="true">{roleSymbol(role)}</span> {roleText(node)}
-          </span>
+          {role !== 'phone' && (
+            <span>
+              <span aria-hidden="true">{roleSymbol(role)}</span> {roleText(node)}
+            </span>
+          )}
         </header>
         <button type="button" class="lab-contents" onClick={() => experiment.explain(node.event)}>
           <span class="unseen">{`${name}: ${factsOf(node).join('; ')}`}</span>
           <span class="lab-drawn" aria-hidden="true">
+            {node.documents.length === 0 && !node.log?.length && <small>{terms().empty}</small>}
             {node.log && <Log cells={node.log} />}
             <Documents documents={node.documents} colours={experiment.colours.value} />
             {node.kept.length > 0 && (
               <span class="lab-tag">
-                <Mail /> {terms().kept}: {listOf(node.kept)}
+                <Mail /> {terms().kept}: {listOf([...new Set(node.kept)])}
               </span>
             )}
           </span>
@@ -43,6 +48,11 @@ export function ReplicaFigure(props: FigureProps) {
               <b>
                 {terms().epoch} {epoch}
               </b>
+            )}
+            {region && (
+              <span class="lab-city">
+                <MapPin aria-hidden="true" /> {nameOf(region)}
+              </span>
             )}
             <Conditions {...props} />
           </span>
@@ -81,8 +91,8 @@ function Switches({ experiment, state, place }: FigureProps) {
   const icons = {
     kill: Power,
     restart: Power,
-    isolate: isPhone ? Plane : Unplug,
-    rejoin: isPhone ? Wifi : Plug,
+    isolate: isPhone ? Wifi : Unplug,
+    rejoin: isPhone ? Plane : Plug,
   };
   const button = (kind: keyof typeof icons) => (
     <IconButton

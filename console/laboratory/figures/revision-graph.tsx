@@ -2,7 +2,9 @@
 
 import type { ShownRevision } from '../../../simulation/laboratory/happening.ts';
 import { epochClass } from '../../diagram/epochs.ts';
+import { textWidth } from '../../diagram/plane.ts';
 import type { Colours } from '../experiment/colours.ts';
+import { nameOf } from '../experiment/names.ts';
 
 const cell = { width: 72, height: 28 };
 
@@ -31,18 +33,21 @@ export function RevisionGraph({ graph, colours }: { graph: readonly ShownRevisio
   return (
     <svg
       class="lab-graph"
+      preserveAspectRatio="xMinYMid"
       aria-hidden="true"
-      viewBox={`11 0 ${Math.max(3, columns.length) * cell.width - 22} ${height}`}
+      viewBox={`11 0 ${Math.max(2, columns.length) * cell.width - 22} ${height}`}
     >
       <path d={edges.join('')} />
       {graph.map(({ revision, value }) => {
         const { x, y } = points.get(revision)!;
+        const word = value && nameOf(value);
         const isLeaf = !graph.some(({ parents }) => parents.includes(revision));
         return (
           <g key={revision} class={epochClass(colours.get(value))} data-leaf={isLeaf}>
+            <title>{revision}</title>
             <rect x={x - 24} y={y - 10} width={48} height={20} rx={10} />
             <text x={x} y={y}>
-              {revision.slice(0, 5)}
+              {word && textWidth(word) < 44 ? word : revision.slice(0, 5)}
             </text>
           </g>
         );

@@ -71,7 +71,7 @@ const emblems: Readonly<Record<string, readonly [form: keyof typeof forms, place
     'wait-for-all': ['fan', '…1 ✓1 ✕0', '>>'],
     'wait-for-nobody': ['fan', '✓1 ?0 ?0', '>>'],
     'wait-for-some': ['fan', '✓1 ✓1 …0', '>~'],
-    'wavering-reads': ['row', '22 ?0 11', '>>'],
+    'wavering-reads': ['row', '1:02 ?0 0:01', '>>'],
     'follower-returns': ['fan', '★1 ●1 ↻0', '->'],
     'leader-dies': ['fan', '✕0 ▲2 ●2', '~~>'],
     'leader-cut-off': ['fan', '★1 ★2 ●2', 'xx>'],

@@ -2,7 +2,7 @@
 
 import { Play } from 'lucide-preact';
 import { dictionary } from '../../../examples/shared/language.ts';
-import { catalog, firstScenario } from '../../../simulation/laboratory/catalog.ts';
+import { catalog, firstScenario, freePlay } from '../../../simulation/laboratory/catalog.ts';
 import type { Listed } from '../../../simulation/laboratory/run.ts';
 import { Bar } from '../../shell/bar.tsx';
 import { say } from '../experiment/names.ts';
@@ -22,24 +22,24 @@ const words = dictionary({
       'Every region and every phone takes writes. Their revisions meet later.',
     ],
     leaderless: ['No leader', 'Requests go to several replicas at once, and a quorum is enough.'],
-    all: ['Side by side', 'The same fault under all three strategies.'],
+    all: ['All three', 'Compare the strategies under one fault, or invent your own.'],
     real: [
       'What is real here?',
-      'Elections, logs, ack policies, revision graphs, merges, quorums and repairs are the code that a Tercet node runs. The network, disks, clocks and people are models, and so is the code that joins them to the protocols. There is no HTTP and no storage engine. The times are simulated, and say nothing about Tercet’s speed.',
+      'Elections, logs, ack policies, revision graphs, merges, quorums and repairs are the code that a Tercet node runs. The network, disks, clocks and people are models, and so is the code that joins them to the protocols. Simple models also stand in for HTTP and for stored documents. Timers are shorter than on real nodes, and the times say nothing about Tercet’s speed.',
     ],
   },
   ko: {
     name: '실험실',
     title: '눈으로 보는 복제',
     about:
-      '노드를 끄고, 회선을 끊고, 시간을 되돌려 보세요. 메시지마다 왜 보냈는지도 물어볼 수 있습니다. Tercet의 실제 복제 코드가 이 페이지 안에서만 돌아가니 마음껏 망가뜨려도 됩니다.',
+      '노드를 끄고, 연결을 끊고, 시간을 되돌려 보세요. 메시지마다 왜 보냈는지도 물어볼 수 있습니다. Tercet의 실제 복제 코드가 이 페이지 안에서만 돌아가니 마음껏 망가뜨려도 됩니다.',
     'single-leader': ['단일 리더', '한 노드가 모든 쓰기의 순서를 정하고, 나머지는 그 로그를 따릅니다.'],
     'multi-leader': ['다중 리더', '리전도 휴대폰도 저마다 쓰기를 받습니다. 리비전은 나중에 만납니다.'],
     leaderless: ['리더 없는 복제', '요청을 여러 복제본에 한꺼번에 보내고, 정족수만 채우면 됩니다.'],
-    all: ['나란히 비교하기', '같은 장애를 세 가지 전략으로 겪어 봅니다.'],
+    all: ['세 방식 모두', '같은 장애로 세 방식을 비교하거나, 장애를 직접 만들어 보세요.'],
     real: [
       '어디까지가 진짜인가요?',
-      '선거, 로그, 응답 정책, 리비전 그래프, 병합, 정족수, 복구는 Tercet 노드가 실행하는 코드 그대로입니다. 네트워크와 디스크, 시계, 사람, 그리고 이들을 프로토콜에 이어 주는 코드는 모형입니다. HTTP와 저장 엔진은 없습니다. 시간은 시뮬레이션 값이라 Tercet의 실제 속도와는 무관합니다.',
+      '선거, 로그, 응답 정책, 리비전 그래프, 병합, 정족수, 복구는 Tercet 노드가 실행하는 코드 그대로입니다. 네트워크와 디스크, 시계, 사람, 그리고 이들을 프로토콜에 이어 주는 코드는 모형입니다. HTTP와 문서 저장소도 간단한 모형으로 대신합니다. 타이머는 실제보다 짧고, 시간은 시뮬레이션 값이라 Tercet의 실제 속도와는 무관합니다.',
     ],
   },
 });
@@ -79,7 +79,7 @@ function Shelf({ group }: Pick<Listed, 'group'>) {
       <h2>{title}</h2>
       <p>{about}</p>
       <ul>
-        {catalog
+        {[...catalog, freePlay]
           .filter((listed) => listed.group === group)
           .map(({ id, title, summary }) => (
             <li key={id}>

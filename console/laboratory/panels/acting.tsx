@@ -11,13 +11,13 @@ import { Requests } from './requests.tsx';
 
 const words = dictionary({
   en: {
-    about: 'You act at the moment on the clock, also in the past. Everything after it is computed anew.',
+    about: 'You act at the moment on the clock, also in the past. Then press Play.',
     run: 'The whole run',
     longer: 'Run longer',
     seed: (seed: number) => `Try seed ${seed}`,
   },
   ko: {
-    about: '조작은 시계에 보이는 시점에 적용됩니다. 과거로 돌아가 조작하면 그 뒤의 일이 새로 계산됩니다.',
+    about: '조작은 시계에 보이는 시점에 적용됩니다. 과거도 바꿀 수 있습니다. 조작한 뒤 재생을 누르세요.',
     run: '실행 전체',
     longer: '더 오래 실행',
     seed: (seed: number) => `시드 ${seed} 실행`,

@@ -4,17 +4,21 @@ import { useComputed } from '@preact/signals';
 import { ArrowRight } from 'lucide-preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
-import { catalog } from '../../../simulation/laboratory/catalog.ts';
+import { catalog, freePlay } from '../../../simulation/laboratory/catalog.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { say } from '../experiment/names.ts';
 import { Deeds } from './deeds.tsx';
 import { Legend } from './legend.tsx';
 import { Asking, Verdicts } from './question.tsx';
-import { QuorumPanel } from './quorum.tsx';
 
 const words = dictionary({
-  en: { next: 'Next', chapters: 'Chapters', chapter: (number: number) => `Chapter ${number}` },
-  ko: { next: '다음', chapters: '장 목록', chapter: (number: number) => `${number}장` },
+  en: {
+    next: 'Next',
+    begin: 'Open the tools',
+    chapters: 'Chapters',
+    chapter: (number: number) => `Chapter ${number}`,
+  },
+  ko: { next: '다음', begin: '도구 열기', chapters: '장 목록', chapter: (number: number) => `${number}장` },
 });
 
 export function Chapters({ experiment }: { experiment: Experiment }) {
@@ -47,7 +51,7 @@ export function Chapters({ experiment }: { experiment: Experiment }) {
         })}
       </ol>
       {!isOffScript && present >= 0 && <OpenChapter experiment={experiment} index={present} />}
-      {experiment.story.survey && <QuorumPanel experiment={experiment} />}
+
       {choices.actions.length > 0 && <Deeds experiment={experiment} />}
       <Legend strategy={experiment.story.setup.strategy} />
     </>
@@ -93,7 +97,20 @@ function Onward({ experiment }: { experiment: Experiment }) {
   const { stories, id } = experiment.scenario;
   const story = stories.indexOf(experiment.story) + 1;
   const label = stories[story]?.label;
-  const next = catalog[(catalog.findIndex((listed) => listed.id === id) + 1) % catalog.length]!;
+  if (id === freePlay.id) {
+    return (
+      <button
+        type="button"
+        class="main"
+        onClick={() => {
+          experiment.panel.value = 'act';
+        }}
+      >
+        {words().begin}
+      </button>
+    );
+  }
+  const next = catalog[catalog.findIndex((listed) => listed.id === id) + 1] ?? freePlay;
   return (
     <a class="lab-go" href={label ? experiment.freshHash({ story }) : `#lab?scenario=${next.id}`}>
       {words().next}: {say(label ?? next.title)} <ArrowRight aria-hidden="true" />

@@ -10,13 +10,13 @@ import { clockText } from '../theatre/transport.tsx';
 
 const words = dictionary({
   en: {
-    title: 'You left the script',
+    title: 'Your own experiment',
     about: 'Press Play to see what follows.',
     undo: 'Undo',
     back: 'Back to the story',
   },
   ko: {
-    title: '대본을 벗어났습니다',
+    title: '내가 한 조작',
     about: '재생을 눌러 어떻게 되는지 보세요.',
     undo: '되돌리기',
     back: '이야기로 돌아가기',

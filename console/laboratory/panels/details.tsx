@@ -3,6 +3,7 @@
 import { dictionary } from '../../../examples/shared/language.ts';
 import type { HappeningOf } from '../../../simulation/laboratory/happening.ts';
 import type { Run } from '../../../simulation/laboratory/run.ts';
+import type { Experiment } from '../experiment/experiment.ts';
 import { listOf, nameOf, say } from '../experiment/names.ts';
 import { incidents } from '../experiment/run-chart.ts';
 import { factsOf } from '../experiment/sentences.ts';
@@ -10,6 +11,7 @@ import { factsOf } from '../experiment/sentences.ts';
 const words = dictionary({
   en: {
     content: 'The whole message',
+    request: 'Go to the request',
     before: 'Before',
     after: 'After',
     write: 'On disk at',
@@ -20,30 +22,45 @@ const words = dictionary({
   },
   ko: {
     content: '메시지 전체',
+    request: '요청 보기',
     before: '이전',
     after: '이후',
     write: '디스크에 기록한 곳',
     read: '응답한 곳',
-    script: '대본에 있는 조작입니다.',
+    script: '각본에 있는 조작입니다.',
     person: '직접 한 조작입니다.',
     same: (name: string) => `${name}의 역할과 데이터는 그대로입니다.`,
   },
 });
 
-export function Details({ run, id }: { run: Run; id: number }) {
+export function Details({ experiment, id }: { experiment: Experiment; id: number }) {
+  const run = experiment.run.value;
   const event = run.events[id]!;
-  if (event.kind === 'sent') return <Message run={run} sent={event} />;
+  if (event.kind === 'sent') return <Message experiment={experiment} sent={event} />;
   if (event.kind === 'changed') return <Change run={run} changes={[event]} />;
   if (event.kind === 'acted') return <p>{words()[event.by]}</p>;
-  if (event.kind !== 'answered' || event.answer.copies.length === 0) return null;
+  if (event.kind !== 'answered') return null;
+  const { asked, copies, request } = event.answer;
+  // The causes of an answer lead to the event that ended the wait, which may be a timer or a restart.
+  const leadsToRequest = run.causes(id).some((cause) => cause.id === asked);
   return (
-    <p>
-      {words()[event.answer.request]}: {listOf(event.answer.copies)}
-    </p>
+    <>
+      {copies.length > 0 && (
+        <p>
+          {words()[request]}: {listOf(copies)}
+        </p>
+      )}
+      {!leadsToRequest && (
+        <button type="button" onClick={() => experiment.player.visit(asked)}>
+          {words().request}
+        </button>
+      )}
+    </>
   );
 }
 
-function Message({ run, sent }: { run: Run; sent: HappeningOf<'sent'> }) {
+function Message({ experiment, sent }: { experiment: Experiment; sent: HappeningOf<'sent'> }) {
+  const run = experiment.run.value;
   const { message, to } = sent;
   const end = run.events.find((event) => 'sent' in event && event.sent === sent.id);
   const changes = changesBy(run, sent);
@@ -51,7 +68,11 @@ function Message({ run, sent }: { run: Run; sent: HappeningOf<'sent'> }) {
   return (
     <>
       <p>{say(run.messages[message.kind]!.why)}</p>
-      {end?.kind === 'lost' && <p class="error">✕ {incidents()[end.reason]}</p>}
+      {end?.kind === 'lost' && (
+        <button type="button" class="danger" onClick={() => experiment.explain(end.id)}>
+          ✕ {incidents()[end.reason]}
+        </button>
+      )}
       {isIdle && <p class="quiet">{words().same(nameOf(to))}</p>}
       {changes.length > 0 && <Change run={run} changes={changes} />}
       <details>

@@ -2,7 +2,7 @@
 
 import { useComputed, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
 import { type Arrow, causesOf, type Mark } from '../../diagram/chart.ts';
 import { countUpTo } from '../../diagram/scale.ts';
@@ -71,9 +71,13 @@ export function JustNow({ player }: { player: Player }) {
 export function Why({ player, details }: { player: Player; details?: (id: number) => ComponentChildren }) {
   const heading = useRef<HTMLHeadingElement>(null);
   const [shown, setShown] = useState(causesCount);
-  const chain = causesOf(player.chart.value, player.chosen.value);
-  const chosen = chain.at(-1);
-  useEffect(() => heading.current?.focus(), [chosen?.id]);
+  // The chain stays whole while the person walks along it.
+  const last = useRef<number | undefined>(undefined);
+  const isChosen = ({ id }: Arrow | Mark) => id === player.chosen.value;
+  if (!causesOf(player.chart.value, last.current).some(isChosen)) last.current = player.chosen.value;
+  const chain = causesOf(player.chart.value, last.current);
+  const chosen = chain.find(isChosen);
+  useLayoutEffect(() => heading.current?.focus(), [last.current]);
   if (!chosen) return <p class="quiet">{words().invitation}</p>;
   const hidden = Math.max(0, chain.length - 1 - shown);
   const row = (event: Arrow | Mark) => (

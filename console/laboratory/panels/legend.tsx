@@ -5,7 +5,7 @@ const words = dictionary({
   en: {
     title: 'How to read the picture',
     'single-leader':
-      'The row of cells in a node is its log. ★2 begins epoch 2, and each epoch has a colour. A dashed cell is not committed yet. Below the log stands the value that readers get.',
+      'The row of cells in a node is its log. ★2 begins epoch 2, and e2 marks its entries. A dashed cell is not committed yet. Below the log stands the value that readers get.',
     'multi-leader':
       'Each value has a colour. The graph in a replica shows which revision came from which. Its leaves are filled, and two leaves are a conflict. The winner stands first.',
     leaderless:
@@ -16,7 +16,7 @@ const words = dictionary({
   ko: {
     title: '그림 읽는 법',
     'single-leader':
-      '노드 안에 늘어선 칸이 로그입니다. ★2는 에포크 2의 시작이고, 에포크마다 색이 다릅니다. 점선 칸은 아직 커밋되지 않은 항목입니다. 로그 아래에는 지금 읽히는 값이 나옵니다.',
+      '노드 안에 늘어선 칸이 로그입니다. ★2는 에포크 2의 시작이고, e2는 그 에포크의 항목입니다. 점선 칸은 아직 커밋되지 않은 항목입니다. 로그 아래에는 지금 읽히는 값이 나옵니다.',
     'multi-leader':
       '값마다 색이 다릅니다. 복제본 안의 그래프는 어느 리비전이 어디서 나왔는지 보여 줍니다. 색이 채워진 것이 끝 리비전이고, 끝이 둘이면 충돌입니다. 승자가 맨 앞에 나옵니다.',
     leaderless:

@@ -1,13 +1,14 @@
 /** The person guesses, the run shows the answer, and the last chapter says it. */
 
+import { useEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
 import type { Question } from '../../../simulation/laboratory/run.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { say } from '../experiment/names.ts';
 
 const words = dictionary({
-  en: { hint: 'Guess, and the run goes on.', right: 'You guessed right.', wrong: 'Your guess was:' },
-  ko: { hint: '답을 고르면 이어서 재생됩니다.', right: '맞혔습니다.', wrong: '내가 고른 답:' },
+  en: { hint: 'Guess, and the run goes on.', right: '✓ You guessed right.', wrong: 'Your guess was:' },
+  ko: { hint: '답을 고르면 이어서 재생됩니다.', right: '✓ 맞혔습니다.', wrong: '내가 고른 답:' },
 });
 
 export function Asking({
@@ -20,12 +21,16 @@ export function Asking({
   question: Question;
 }) {
   const { guesses, player } = experiment;
+  const box = useRef<HTMLFieldSetElement>(null);
+  useEffect(() => {
+    box.current?.querySelector('button')?.scrollIntoView({ block: 'nearest' });
+  }, []);
   function guess(option: number) {
     guesses.value = { ...guesses.value, [index]: option };
     player.resume();
   }
   return (
-    <fieldset class="lab-question">
+    <fieldset class="lab-question" ref={box}>
       <legend>{say(question.text)}</legend>
       {question.options.map((text, option) => (
         <button
@@ -49,8 +54,7 @@ export function Verdicts({ experiment }: { experiment: Experiment }) {
     const guess = question.options[experiment.guesses.value[index] ?? -1];
     return (
       <div key={question.text.en} class="lab-verdict">
-        <small>{say(question.text)}</small>
-        <b>✓ {say(right)}</b>
+        <b>{say(question.text)}</b>
         <p>{say(question.answer)}</p>
         {guess && <small>{guess === right ? words().right : `${words().wrong} ${say(guess)}`}</small>}
       </div>

@@ -14,17 +14,17 @@ const words = dictionary({
     n: 'replicas',
     r: 'to read',
     w: 'to write',
-    meet: 'The replicas of a read and of a write always overlap.',
-    miss: 'A read can miss every replica of a write.',
+    meet: 'Reads and writes overlap.',
+    miss: 'A read can miss a write.',
     stale: (stale: string, reads: string) => `${stale} of ${reads} reads were stale`,
-    times: (read: string, write: string) => `On average a read takes ${read}, a write ${write}.`,
+    times: (read: string, write: string) => `Mean: read ${read}, write ${write}`,
   },
   ko: {
     n: '복제본',
     r: '읽기',
     w: '쓰기',
-    meet: '읽는 복제본과 쓴 복제본이 반드시 겹칩니다.',
-    miss: '읽기가 쓴 복제본을 모두 비껴갈 수 있습니다.',
+    meet: '읽기와 쓰기가 반드시 겹칩니다.',
+    miss: '읽기가 쓰기를 놓칠 수 있습니다.',
     stale: (stale: string, reads: string) => `읽기 ${reads}번 중 ${stale}번이 오래된 값`,
     times: (read: string, write: string) => `평균 읽기 ${read}, 쓰기 ${write}`,
   },
@@ -35,7 +35,6 @@ export function QuorumPanel({ experiment }: { experiment: Experiment }) {
   const nodes = experiment.story.setup.places.filter(({ kind }) => kind === 'node').length;
   return (
     <section class="lab-tools" aria-label={verbs().quorum}>
-      <h2>{verbs().quorum}</h2>
       <div class="lab-fields">
         {(['n', 'r', 'w'] as const).map((name) => (
           <label key={name} class="lab-field">
@@ -94,8 +93,9 @@ function StaleReads({ experiment, n, r, w }: Quorum & { experiment: Experiment }
   const { seed } = experiment.run.value.choices;
   useEffect(() => {
     const steps = experiment.story.survey!({ n, r, w }, seed)[Symbol.iterator]();
-    // One step for each task keeps the sliders moving.
+    // One step for each task keeps the sliders moving, and a moving stage gets all the time.
     const timer = setInterval(() => {
+      if (experiment.player.isPlaying.value && experiment.player.restMs.value === 0) return;
       const step = steps.next();
       if (step.done) clearInterval(timer);
       else setSurvey(step.value);

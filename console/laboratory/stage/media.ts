@@ -12,4 +12,4 @@ function matches(query: string): ReadonlySignal<boolean> {
 export const isDark = matches('(prefers-color-scheme: dark)');
 export const wantsLessMotion = matches('(prefers-reduced-motion: reduce)');
 /** The parts of the theatre stand below each other, and the page scrolls. The style sheets have the same query. */
-export const isStacked = matches('(max-width: 860px), (max-height: 520px)');
+export const isStacked = matches('(max-width: 560px), (max-width: 860px) and (min-height: 521px)');

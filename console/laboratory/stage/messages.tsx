@@ -9,22 +9,31 @@ import { isDark, wantsLessMotion } from './media.ts';
 import { type Boxes, routeOf } from './routes.ts';
 import { type Look, spritesOf } from './sprites.ts';
 
+type Size = Pick<Box, 'width' | 'height'>;
+
 interface MessagesProps {
   readonly player: Player;
   readonly boxes: Boxes;
-  readonly width: number;
-  readonly height: number;
-  /** The pixels for one unit of the stage. */
-  readonly density: number;
+  /** The canvas fills the room pixel for pixel. The floor lies in its middle, scaled by `zoom`. */
+  readonly room: Size;
+  readonly floor: Size;
+  readonly zoom: number;
+  /** Messages show only the last part of their labels. */
+  readonly isTerse: boolean;
 }
 
 const lossPart = 0.5;
 
-export function Messages({ player, boxes, width, height, density }: MessagesProps) {
+export function Messages({ player, boxes, room, floor, zoom, isTerse }: MessagesProps) {
+  const density = zoom * devicePixelRatio;
+  const [width, height] = [
+    Math.round(room.width * devicePixelRatio),
+    Math.round(room.height * devicePixelRatio),
+  ];
   const canvas = useRef<HTMLCanvasElement>(null);
   const spriteOf = useMemo(
-    () => spritesOf(document.querySelector('main')!, density),
-    [density, isDark.value],
+    () => spritesOf(document.querySelector('main')!, { density, isTerse }),
+    [density, isTerse, isDark.value],
   );
 
   useLayoutEffect(() => {
@@ -32,14 +41,13 @@ export function Messages({ player, boxes, width, height, density }: MessagesProp
     const pen = element.getContext('2d')!;
     let drawn: (Box & { readonly id: number })[] = [];
     const stop = effect(() => {
-      pen.clearRect(0, 0, element.width, element.height);
+      pen.clearRect(0, 0, width, height);
       drawn = inFlight(player).map(({ arrow, part, look }) => {
         const sprite = spriteOf(arrow, look);
         const middle = between(...routeOf(boxes, arrow, arrow.weight === 'quiet' ? 0 : 12), part);
-        const x = Math.round(
-          Math.max(0, Math.min(element.width - sprite.width, middle.x * density - sprite.width / 2)),
-        );
-        const y = Math.round(middle.y * density - sprite.height / 2);
+        const left = (middle.x - floor.width / 2) * density + (width - sprite.width) / 2;
+        const x = Math.round(Math.max(0, Math.min(width - sprite.width, left)));
+        const y = Math.round((middle.y - floor.height / 2) * density + (height - sprite.height) / 2);
         pen.drawImage(sprite, x, y);
         return { id: arrow.id, x, y, width: sprite.width, height: sprite.height };
       });
@@ -51,15 +59,15 @@ export function Messages({ player, boxes, width, height, density }: MessagesProp
       event.stopPropagation();
       player.choose(hit.id);
     };
-    const floor = element.parentElement!;
-    floor.addEventListener('click', choose, true);
+    const stage = element.parentElement!;
+    stage.addEventListener('click', choose, true);
     return () => {
       stop();
-      floor.removeEventListener('click', choose, true);
+      stage.removeEventListener('click', choose, true);
     };
   }, [player, boxes, spriteOf, width, height, density]);
 
-  return <canvas ref={canvas} width={Math.round(width * density)} height={Math.round(height * density)} />;
+  return <canvas ref={canvas} width={width} height={height} />;
 }
 
 /** The messages of this moment, each with the part of its way that lies behind it. The most important one is last. */
@@ -67,10 +75,13 @@ function inFlight(player: Player): { arrow: Arrow; part: number; look: Look }[] 
   const now = player.frameTime.value;
   const chosen = player.chosen.value;
   const { shareOf } = player.scale.value;
+  // Heartbeats that jump would flicker.
+  const isCalm = wantsLessMotion.value && player.isPlaying.value;
   const rank = ({ id, weight }: Arrow) =>
     id === chosen ? 3 : ['quiet', undefined, 'strong'].indexOf(weight);
   return player.chart.value.arrows
     .filter(({ at, endsAt, from, to }) => at <= now && now < endsAt && from !== to)
+    .filter(({ weight }) => weight !== 'quiet' || !isCalm)
     .sort((left, right) => rank(left) - rank(right))
     .map((arrow) => {
       const start = shareOf(arrow.at);

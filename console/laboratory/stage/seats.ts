@@ -62,14 +62,14 @@ function ringSeats(places: readonly Place[], isNarrow: boolean): Seat[] {
   ];
   const ring = rows.flatMap((middles, row) => middles.map((x) => ({ row, x })));
   const [replica, person] = isNarrow ? [39, 26] : [replicas.length > 3 ? 22 : 26, 17];
-  const corner = replicas.length < 3 ? 25 : person / 2 + 1.5;
+  const corner = replicas.length < 3 || (isNarrow && replicas.length === 4) ? 23 : person / 2 + 1.5;
   return [
     ...replicas.map((place, index) => ({ place, ...ring[index]!, width: replica })),
     ...places.filter(isClient).map((place, index) => ({
       place,
       row: Math.max(1, rows.length - 1) + (index >> 1),
       x: index % 2 === 0 ? corner : 100 - corner,
-      width: person,
+      width: isNarrow && replicas.length % 2 === 0 ? replica : person,
     })),
   ];
 }
@@ -79,10 +79,10 @@ function regionSeats(places: readonly Place[], isNarrow: boolean): Seat[] {
   const people = places.filter(isClient);
   const replicas = places.filter((place) => !isClient(place));
   if (isNarrow || replicas.length === 1) {
-    return [...replicas, ...people].map((place, row) => ({ place, row, x: 23, width: isNarrow ? 39 : 30 }));
+    return [...replicas, ...people].map((place, row) => ({ place, row, x: 23.5, width: isNarrow ? 39 : 30 }));
   }
   return [
-    ...replicas.map((place, row) => ({ place, row, x: 32, width: 22 })),
-    ...people.map((place, row) => ({ place, row, x: 9.5, width: 15 })),
+    ...replicas.map((place, row) => ({ place, row, x: 33, width: 23 })),
+    ...people.map((place, row) => ({ place, row, x: 11, width: 17 })),
   ];
 }

@@ -10,12 +10,13 @@ const lettersMax = 26;
 /** `host` gives the colours and the font, and `density` the pixels for one unit of the stage. */
 export function spritesOf(
   host: HTMLElement,
-  density: number,
+  { density, isTerse }: { density: number; isTerse: boolean },
 ): (arrow: Arrow, look: Look) => HTMLCanvasElement {
   const sprites = new Map<string, HTMLCanvasElement>();
   const palettes = new Map<string, Palette>();
   return (arrow, look) => {
-    const text = arrow.weight === 'quiet' && look !== 'chosen' ? '' : arrow.label;
+    const label = isTerse ? arrow.label.replace(/^.*? · /, '') : arrow.label;
+    const text = arrow.weight === 'quiet' && look !== 'chosen' ? '' : label;
     const classes = `lab-message lab-${look} lab-${arrow.weight ?? 'plain'} ${epochClass(arrow.epoch)}`;
     const key = `${classes} ${text}`;
     if (!sprites.has(key)) {

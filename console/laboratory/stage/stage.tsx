@@ -22,30 +22,37 @@ interface StageProps {
   readonly figure: (place: Place) => ComponentChildren;
 }
 
+const stackedZoomMin = 0.8;
+
 export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {} } }: StageProps) {
   const frame = useRef<HTMLDivElement>(null);
   const floor = useRef<HTMLDivElement>(null);
   const room = useSize(frame);
   const [{ boxes, height }, setLayout] = useState<Layout>({ boxes: new Map(), height: 0 });
+  const { arrows } = player.chart.value;
+  // The floor only grows during a run. Otherwise the zoom would follow each answer that comes and goes.
+  const tallest = useMemo(() => ({ height: 0 }), [room.width, innerHeight, arrows]);
   useLayoutEffect(() => {
     const next = measure(floor.current!);
+    tallest.height = next.height;
     if (JSON.stringify([next.height, ...next.boxes]) !== JSON.stringify([height, ...boxes])) setLayout(next);
   });
 
-  const { arrows } = player.chart.value;
   const wires = useMemo(() => wiresOf(places, arrows), [places, arrows]);
-  const isNarrow = room.width < 600;
-  const width = isNarrow ? 390 : 1_000;
-  const zoom = Math.min(room.width / width, isStacked.value ? Infinity : room.height / height);
+  const { isNarrow, width, minHeight, zoom } = fit(room, height);
   const isMeasured = height > 0 && zoom > 0;
   return (
-    <div class="lab-stage" ref={frame} style={{ height: isStacked.value ? height * zoom : undefined }}>
+    <div
+      class="lab-stage"
+      ref={frame}
+      style={{ height: isStacked.value ? Math.round(height * zoom) : undefined }}
+    >
       <div
         class="lab-floor"
         ref={floor}
         data-narrow={isNarrow}
         data-regions={facingRegions(places).length}
-        style={{ width, scale: String(zoom) }}
+        style={{ width, minHeight: Math.max(minHeight, tallest.height), scale: String(zoom) }}
       >
         {isMeasured && <Wires places={places} wires={wires} boxes={boxes} faults={faults} />}
         {seatsOf(places, isNarrow).map(({ place, row, x, width }) => (
@@ -58,18 +65,31 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {} 
             {figure(place)}
           </div>
         ))}
-        {isMeasured && (
-          <Messages
-            player={player}
-            boxes={boxes}
-            width={width}
-            height={height}
-            density={zoom * devicePixelRatio}
-          />
-        )}
       </div>
+      {isMeasured && (
+        <Messages
+          player={player}
+          boxes={boxes}
+          floor={{ width, height }}
+          room={room}
+          zoom={zoom}
+          isTerse={isNarrow}
+        />
+      )}
     </div>
   );
+}
+
+/** The width and the zoom at which a floor of this height fits the room. */
+function fit(room: { width: number; height: number }, height: number) {
+  const isNarrow = room.width < 600;
+  const width = isNarrow ? 390 : 1_000;
+  // On a phone the beginning of the chapter should show below the stage.
+  const heightMax = isStacked.value ? Math.max(innerHeight - 330, height * stackedZoomMin) : room.height;
+  const zoom = Math.min(room.width / width, heightMax / height);
+  const minHeight =
+    isNarrow || isStacked.value ? 300 : Math.min(450, Math.floor((heightMax * width) / room.width));
+  return { isNarrow, width, minHeight, zoom };
 }
 
 interface Layout {

@@ -3,7 +3,7 @@
 import type { ClusterState } from '../../../simulation/laboratory/run.ts';
 import type { Place } from '../../../simulation/laboratory/setup.ts';
 import type { Arrow } from '../../diagram/chart.ts';
-import { type Box, between } from '../../diagram/plane.ts';
+import { between } from '../../diagram/plane.ts';
 import { nameOf } from '../experiment/names.ts';
 import { type Boxes, routeOf } from './routes.ts';
 import { facingRegions } from './seats.ts';
@@ -42,12 +42,8 @@ interface WiresProps {
 export function Wires({ places, wires, boxes, faults }: WiresProps) {
   return (
     <svg class="lab-wires" aria-hidden="true">
-      {facingRegions(places).map((name) => (
-        <Region
-          key={name}
-          name={name}
-          members={places.filter(({ region }) => region === name).map((place) => boxes.get(place.name)!)}
-        />
+      {facingRegions(places).map((name, side) => (
+        <Region key={name} name={name} middle={side === 0 ? 23.5 : 76.5} />
       ))}
       {wires.map((wire) => (
         <Line key={wire} wire={wire} boxes={boxes} faults={faults} />
@@ -56,13 +52,11 @@ export function Wires({ places, wires, boxes, faults }: WiresProps) {
   );
 }
 
-function Region({ name, members }: { name: string; members: readonly Box[] }) {
-  const left = Math.min(...members.map(({ x }) => x)) - 9;
-  const right = Math.max(...members.map(({ x, width }) => x + width)) + 9;
+function Region({ name, middle }: { name: string; middle: number }) {
   return (
     <g class="lab-region">
-      <rect x={left} y="2%" width={right - left} height="96%" rx={18} />
-      <text x={(left + right) / 2} y="2%" dy={15}>
+      <rect x={`${middle - 22.5}%`} y="2%" width="45%" height="96%" rx={18} />
+      <text x={`${middle}%`} y="2%" dy={15}>
         {nameOf(name)}
       </text>
     </g>

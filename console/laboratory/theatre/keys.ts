@@ -1,9 +1,9 @@
-import { useEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import type { Player } from './player.ts';
 
 /** Space plays, arrows step, and digits go to chapters, unless the focused control needs the key. */
 export function useKeys(player: Player): void {
-  useEffect(() => {
+  useLayoutEffect(() => {
     const listen = (event: KeyboardEvent) => {
       const command = commandOf(player, event);
       if (!command) return;

@@ -23,10 +23,8 @@ export class Player {
   readonly stops: ReadonlySignal<readonly Stop[]>;
   readonly scale = computed(() => foldedScale(this.chart.value));
   readonly allEvents = computed(() => {
-    const { arrows, marks, from } = this.chart.value;
-    return [...arrows, ...marks]
-      .filter(({ at }) => at >= from)
-      .sort((left, right) => left.at - right.at || left.id - right.id);
+    const { arrows, marks } = this.chart.value;
+    return [...arrows, ...marks].sort((left, right) => left.at - right.at || left.id - right.id);
   });
   /** The events that deserve a step, by time. */
   readonly events = computed(() => this.allEvents.value.filter(({ weight }) => weight !== 'quiet'));
@@ -40,6 +38,8 @@ export class Player {
   readonly isPlaying = signal(false);
   /** The length of the present rest, or 0. */
   readonly restMs = signal(0);
+  /** Counts how often the person has set time going. */
+  readonly starts = signal(0);
   readonly speed = signal(1);
   /** The id of the event whose causes the page shows. */
   readonly chosen = signal<number | undefined>(undefined);
@@ -82,6 +82,12 @@ export class Player {
 
   play(goal: Goal): void {
     this.#goal = goal;
+    this.starts.value++;
+    this.chosen.value = undefined;
+    this.#playToStop();
+  }
+
+  #playToStop(): void {
     this.pause();
     this.isPlaying.value = true;
     const stop = this.stops.value[this.stop.value + 1] ?? { at: this.chart.value.to, restMs: Infinity };
@@ -91,7 +97,9 @@ export class Player {
       const at = this.#after(Math.min(frameMsMax, now - (drawnAt ?? now)));
       drawnAt = now;
       if (at >= Math.min(stop.at, this.chart.value.to)) {
-        return this.#arrive(goal === 'end' ? stop : { at: stop.at, restMs: Infinity });
+        return this.#arrive(
+          this.#goal === 'end' || stop.restMs === 0 ? stop : { at: stop.at, restMs: Infinity },
+        );
       }
       this.#frame = requestAnimationFrame(advance);
       this.frameTime.value = at;
@@ -119,8 +127,7 @@ export class Player {
 
   /** Chooses an event and goes to it. A message is shown halfway. */
   visit(id: number): void {
-    const { arrows, marks } = this.chart.value;
-    const event = [...arrows, ...marks].find((one) => one.id === id)!;
+    const event = this.allEvents.value.find((one) => one.id === id)!;
     this.seek('endsAt' in event ? (event.at + event.endsAt) / 2 : event.at);
     this.chosen.value = id;
   }
@@ -136,6 +143,6 @@ export class Player {
     if (restMs === Infinity || this.isAtEnd.value) return;
     this.isPlaying.value = true;
     this.restMs.value = restMs / Math.max(1, this.speed.value);
-    this.#rest = setTimeout(() => this.play('end'), this.restMs.value);
+    this.#rest = setTimeout(() => this.#playToStop(), this.restMs.value);
   }
 }

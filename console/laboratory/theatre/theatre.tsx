@@ -1,7 +1,8 @@
 /** The screen of a run: the stage, a panel beside it, the controls of time, and the diagram. */
 
+import { useSignalEffect } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
 import { SpaceTime } from '../../diagram/space-time.tsx';
 import { useKeys } from './keys.ts';
@@ -21,10 +22,15 @@ interface TheatreProps {
 }
 
 export function Theatre({ player, stage, panel }: TheatreProps) {
+  const main = useRef<HTMLElement>(null);
   useKeys(player);
+  // On a phone the person may have scrolled away from the stage, to answer or to act.
+  useSignalEffect(() => {
+    if (player.starts.value > 0) main.current?.scrollTo({ top: 0 });
+  });
   useEffect(() => () => player.pause(), [player]);
   return (
-    <main class="lab lab-theatre">
+    <main class="lab lab-theatre" ref={main}>
       <Transport player={player} />
       <div class="lab-scene">{stage}</div>
       <div class="lab-panel">{panel}</div>
@@ -38,8 +44,22 @@ export function Theatre({ player, stage, panel }: TheatreProps) {
           onSeek={(at) => player.seek(at)}
         >
           <Cursor player={player} />
+          <Curtain player={player} />
         </SpaceTime>
       </div>
     </main>
+  );
+}
+
+/** Hides the part of the diagram that would answer an open question. */
+function Curtain({ player }: { player: Player }) {
+  const question = player.stops.value.find(({ restMs }) => restMs === Infinity);
+  if (!question || player.time.value > question.at) return null;
+  return (
+    <div
+      class="lab-cursor lab-curtain"
+      aria-hidden="true"
+      style={{ '--share': `${player.scale.value.shareOf(question.at) * 100}%` }}
+    />
   );
 }

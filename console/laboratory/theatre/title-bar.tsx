@@ -1,5 +1,5 @@
 import { Check, LayoutGrid, Link } from 'lucide-preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Dialog } from '../../../examples/shared/dialog.tsx';
 import { dictionary } from '../../../examples/shared/language.ts';
 import { Bar } from '../../shell/bar.tsx';
@@ -24,8 +24,8 @@ const words = dictionary({
 /** Names the tab, and moves the focus to the heading, so that a screen reader begins there. */
 export function Title({ text }: { text: string }) {
   const heading = useRef<HTMLHeadingElement>(null);
-  useEffect(() => heading.current?.focus({ preventScroll: true }), []);
-  useEffect(() => {
+  useLayoutEffect(() => heading.current?.focus({ preventScroll: true }), []);
+  useLayoutEffect(() => {
     document.title = `${text} · Tercet`;
   }, [text]);
   return (

@@ -11,7 +11,7 @@ import { Switch } from './switch.tsx';
 const words = dictionary({
   en: {
     play: 'Play',
-    pause: 'Pause',
+    pause: 'Stop',
     again: 'Replay',
     back: 'Previous event',
     forward: 'Next event',
