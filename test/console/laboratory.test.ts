@@ -1,0 +1,282 @@
+/** The laboratory in Chromium, served by a node that has an admin. Nobody signs in. */
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { preview } from 'vite';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { recordingLink } from '../../console/diagram/recording.ts';
+import { catalog, firstScenario, freePlay, loadScenario } from '../../simulation/laboratory/catalog.ts';
+import { type Link, parseLink, renderLink } from '../../simulation/laboratory/link.ts';
+import { replay } from '../../simulation/laboratory/replay.ts';
+import { root } from '../end-to-end/build.ts';
+import { launchChromium } from '../end-to-end/chromium.ts';
+import { openSite, type Site } from './site.ts';
+import { inspect, pictureOf, screens, visit } from './visit.ts';
+
+const folder = join(root, 'dist', 'console');
+const first = `#lab?scenario=${firstScenario}`;
+const seeds = process.env.TERCET_LARGE ? [1, 2, 3, 4, 5] : [1];
+
+let browser: Browser;
+let site: Site;
+
+beforeAll(async () => {
+  [browser, site] = await Promise.all([launchChromium(), openSite({ admins: { admin: 'a long secret' } })]);
+}, 120_000);
+
+afterAll(() => Promise.all([browser.close(), site.close()]));
+
+async function open(hash: string, options?: BrowserContextOptions): Promise<Page> {
+  const page = await visit(browser, `${site.urls[0]}/_console/${hash}`, options);
+  await page.locator('main').waitFor();
+  return page;
+}
+
+/** Follows a link within the page. */
+async function follow(page: Page, hash: string): Promise<void> {
+  await page.evaluate(`new Promise((resolve) => {
+    const old = document.querySelector('main');
+    const look = () => ([old, null].includes(document.querySelector('main')) ? setTimeout(look, 5) : resolve());
+    location.hash = ${JSON.stringify(hash)};
+    look();
+  })`);
+}
+
+const button = (page: Page, name: string | RegExp) => page.getByRole('button', { name, exact: true });
+const figure = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
+const clock = (page: Page) => page.locator('.lab-clock').innerText();
+const toEnd = (page: Page) => page.getByRole('slider', { name: 'Time' }).press('End');
+
+async function sharedLink(page: Page): Promise<string> {
+  await button(page, 'Link').press('Enter');
+  const link = await page.getByRole('dialog').getByRole('textbox').inputValue();
+  await page.keyboard.press('Escape');
+  return link;
+}
+
+/** Plays a story in Node. The link has the fingerprint of that run. */
+async function played(scenario: string, changes?: Partial<Link>) {
+  const link = { scenario, story: 0, seed: 1, actions: [], ...changes };
+  const run = (await loadScenario(scenario)).stories[link.story]!.play(link);
+  return { run, hashAt: (at: number) => `#${renderLink({ ...link, at, fingerprint: run.fingerprint() })}` };
+}
+
+describe('every scenario', () => {
+  it.each([
+    { screen: 'desktop', locale: 'en', colorScheme: 'light', moment: 'end', offset: 0 },
+    { screen: 'phone', locale: 'ko', colorScheme: 'dark', moment: 'question', offset: 100 },
+  ] as const)('runs in Chromium as in Node, and fits a $screen', { timeout: 180_000 }, async (look) => {
+    const { screen, locale, colorScheme, moment, offset } = look;
+    const page = await open('#lab', {
+      viewport: screens[screen],
+      locale,
+      colorScheme,
+      reducedMotion: 'reduce',
+    });
+    for (const { id } of [...catalog, freePlay]) {
+      for (const story of (await loadScenario(id)).stories.keys()) {
+        for (const seed of seeds) {
+          const { run, hashAt } = await played(id, { story, seed: seed + offset });
+          const chapter =
+            run.chapters.findLast(({ question }) => moment === 'end' || question) ?? run.chapters[0]!;
+          await follow(page, hashAt(chapter.at));
+          expect.soft(await page.evaluate(flaws), id).toEqual([]);
+          const title = await page.locator('article h2').innerText();
+          expect.soft(title.replaceAll('\u2060', '')).toBe(chapter.title[locale]);
+        }
+        await page.screenshot({ path: pictureOf(`laboratory/${screen}/${id}-${story}`), caret: 'initial' });
+      }
+    }
+  });
+
+  /** Warnings, such as that of another fingerprint, and parts that are wider than their place. */
+  const flaws = `[
+    ...document.querySelectorAll('[role=alert]'),
+    ...[...document.querySelectorAll('html, .lab-buttons, .lab-sheet, .lab-replica')].filter((box) => box.scrollWidth > box.clientWidth + 1),
+  ].map((element) => element.innerText)`;
+});
+
+describe('a story', () => {
+  it('is chosen, played and answered by keyboard, and stops before its answer', async () => {
+    const { chapters } = (await played(firstScenario)).run;
+    const asking = chapters.findIndex(({ question }) => question);
+    const question = chapters[asking]!.question!;
+    const page = await open('#lab');
+    await inspect(page, 'laboratory/gallery');
+    await page.keyboard.press('Tab');
+    await page.keyboard.press('Enter');
+    await button(page, '4×').press('Enter');
+    await page.keyboard.press(`${asking}`);
+    await page.getByRole('slider').press('Space');
+    await page.getByRole('status').getByText(question.text.en).waitFor();
+    await inspect(page, 'laboratory/question');
+    const stopped = await clock(page);
+    expect(stopped).toBe(`${(chapters[asking]!.at / 1e6).toFixed(3)} s`);
+    expect(await page.content()).not.toContain(chapters.at(-1)!.title.en);
+
+    await page.keyboard.press('ArrowLeft');
+    expect(Number.parseFloat(await clock(page))).toBeLessThan(Number.parseFloat(stopped));
+    await page.keyboard.press('ArrowRight');
+    await button(page, question.options[question.right]!.en).press('Enter');
+    await expect.poll(() => clock(page)).not.toBe(stopped);
+    await toEnd(page);
+    await page.getByText('You guessed right.').waitFor();
+  });
+
+  it('leads from an answer, a state and a message back to their causes', async () => {
+    const page = await open(first);
+    const causes = page.getByRole('list', { name: 'How it came about' }).getByRole('button');
+    await toEnd(page);
+    await button(page, /^n1: .*closed branch: Busan/).click();
+    expect(await causes.count()).toBeGreaterThan(2);
+    await figure(page, 'Jiyeong').getByRole('button').click();
+    expect((await causes.allInnerTexts()).join()).toMatch(/Jiyeong Write: Jeju.*n\d → n\d.*Saved: Jeju$/s);
+    await causes.filter({ hasText: /n\d → n\d.*Jeju/ }).click();
+    expect(await page.locator('.lab-change mark').first().innerText()).toContain('log up to');
+    await inspect(page, 'laboratory/why');
+
+    const subject = await page.locator('.lab-subject').innerText();
+    await follow(page, `${new URL(await sharedLink(page)).hash}&lang=en`);
+    expect(await page.locator('.lab-subject').innerText()).toBe(subject);
+  });
+
+  it('lets messages jump from end to end for a person who wants less motion', async () => {
+    const page = await open(recordingLink(recorded));
+    async function pictures() {
+      const seen = new Set();
+      for (const place of ['100', '300', '900']) {
+        await page.getByRole('slider').fill(place);
+        seen.add(await page.evaluate('document.querySelector("canvas").toDataURL()'));
+      }
+      return seen.size;
+    }
+    expect(await pictures()).toBe(3);
+    await page.emulateMedia({ reducedMotion: 'reduce' });
+    await expect.poll(pictures).toBe(2);
+  });
+});
+
+describe('a person who leaves the script', () => {
+  it('changes the past, sees another future, and takes it back', async () => {
+    const page = await open(first);
+    const future = async () => {
+      await toEnd(page);
+      return figure(page, 'Minsu').innerText();
+    };
+    expect(await future()).toContain('Saved: Busan');
+    await page.keyboard.press('3');
+    await page.locator('[data-role=leader]').getByRole('button', { name: 'Kill' }).click();
+    expect(await future()).not.toContain('Saved: Busan');
+    await button(page, 'Back to the story').click();
+    expect(await future()).toContain('Saved: Busan');
+  });
+
+  it('causes every fault, writes and reads, and gets a link that Node replays', async () => {
+    const value = '<b>a,b&c#한%';
+    const page = await open(first);
+    await toEnd(page);
+    await button(page, 'Break it').click();
+    await page.getByLabel('Value').fill(value);
+    for (const request of ['Write', 'Read']) {
+      await button(page, request).press('Enter');
+      await toEnd(page);
+    }
+    expect(await figure(page, 'Minsu').innerText()).toContain(`Read: ${value}`);
+    for (const name of ['Kill', 'Restart', 'Pause', 'Cut → n2', 'Cut ⇄ n3'])
+      await button(page, name).press('Enter');
+    await page.getByRole('combobox', { name: 'Delay' }).selectOption('100');
+    await page.getByRole('combobox', { name: 'Clock rate' }).selectOption('200');
+    expect(await figure(page, 'n1').innerText()).toMatch(/paused.*\+100 ms.*2×.*Cut → n2, Cut → n3/s);
+    expect(await button(page, /^Mend/).allInnerTexts()).toEqual([
+      'Mend → n2',
+      'Mend ⇄ n3',
+      'Mend → n3',
+      'Mend ← n3',
+    ]);
+    await inspect(page, 'laboratory/faults');
+
+    const link = await sharedLink(page);
+    expect(parseLink(link).actions).toHaveLength(9);
+    expect((await replay(link)).text).toContain(`events, fingerprint ${parseLink(link).fingerprint}`);
+    await page.waitForURL(link);
+  });
+
+  it('moves N, R and W, and sees stale reads come and go', async () => {
+    const page = await open('#lab?scenario=n-r-w');
+    const slide = (name: string, value: number) =>
+      page.getByRole('slider', { name: `${name} =` }).fill(`${value}`);
+    await slide('N', 4);
+    await slide('R', 1);
+    await slide('W', 1);
+    await page.getByText(/^[1-9][\d,]* of [\d,]+ reads were stale/).waitFor();
+    await slide('N', 2);
+    await slide('W', 2);
+    await page.getByText(/^0 of 2,000 reads were stale/).waitFor();
+    await inspect(page, 'laboratory/quorum');
+  });
+});
+
+const recorded = {
+  lanes: [
+    { name: 'client', label: 'You', isPerson: true },
+    { name: 'n1', label: 'n1' },
+  ],
+  arrows: [
+    { id: 0, at: 0, endsAt: 500, from: 'client', to: 'n1', label: 'request' },
+    { id: 1, at: 500, endsAt: 1_000, from: 'n1', to: 'client', label: 'answer', cause: 0 },
+  ],
+  marks: [],
+  bands: [],
+  from: 0,
+  to: 1_000,
+};
+
+it('has the scenarios to which the manual links, and the manual links to all of them', () => {
+  const pages = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md'));
+  const links = pages.flatMap(
+    (name) => readFileSync(join(root, 'docs', name), 'utf8').match(/#lab\?[^)\s']+/g) ?? [],
+  );
+  expect(new Set(links.map((link) => parseLink(link).scenario))).toEqual(
+    new Set(catalog.map(({ id }) => id)),
+  );
+});
+
+it('says what is wrong with a link', async () => {
+  const page = await open('#lab');
+  for (const [hash, reason] of [
+    [`${first}&fingerprint=0123`, 'This run differs'],
+    [`${first}&do=5,kill,n9`, 'n9'],
+    [`${first}&story=7`, 'story'],
+    ['#lab?scenario=unheard-of', 'unheard-of'],
+    [recordingLink({ ...recorded, lanes: [] }), '"from" must be a lane'],
+    [recordingLink(recorded).slice(0, -9), 'incomplete'],
+  ] as const) {
+    await follow(page, hash);
+    expect(await page.getByRole('alert').innerText()).toContain(reason);
+  }
+});
+
+it('opens from a folder of a plain web server, with at most 150 KB for the first scenario', async () => {
+  const server = await preview({
+    configFile: false,
+    appType: 'mpa',
+    build: { outDir: join(folder, '..') },
+    preview: { host: '127.0.0.1', port: 0 },
+  });
+  onTestFinished(() => server.close());
+  const base = `${server.resolvedUrls!.local[0]}console/`;
+  const page = await visit(browser, base);
+  await page.locator('.lab-welcome').getByRole('link').click();
+  await figure(page, 'n1').waitFor();
+
+  const urls = await page.evaluate<string[]>(
+    'performance.getEntriesByType("resource").map(({ name }) => name)',
+  );
+  expect(new Set(urls.map((url) => new URL(url).origin))).toEqual(new Set([new URL(base).origin]));
+  const files = ['index.html', ...new Set(urls.filter((url) => url.startsWith(base)))];
+  const sizes = files.map((file) => gzipSync(readFileSync(join(folder, file.replace(base, '')))).length);
+  expect(files.join()).toContain(firstScenario);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(150_000);
+});
