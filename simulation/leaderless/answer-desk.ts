@@ -3,9 +3,9 @@
  * production.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import { answerOf, nodesOf } from '../../src/leaderless/core/anti-entropy.ts';
 import type { HeldDocument } from '../../src/leaderless/revision-codec.ts';
+import { digest128 } from '../digest.ts';
 import type { HintDesk } from './hint-desk.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';
 import { type Process, replicaSetOf } from './process.ts';

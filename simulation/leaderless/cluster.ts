@@ -1,9 +1,9 @@
 /** The nodes of a simulated leaderless database, its owners, and the network between them. */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { type Placement, placementOf } from '../../src/leaderless/core/placement.ts';
 import { SimulatedClock } from '../clock.ts';
+import { digest128 } from '../digest.ts';
 import { SimulatedDisk } from '../disk.ts';
 import { Network } from '../network.ts';
 import type { World } from '../world.ts';

@@ -3,7 +3,6 @@
  * the moment at which a replica with a replaced disk is whole again.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import {
   nodesOf,
   type SessionEffect,
@@ -15,6 +14,7 @@ import {
 } from '../../src/leaderless/core/anti-entropy.ts';
 import { Filling, mayFill } from '../../src/leaderless/core/rejoining.ts';
 import { horizonOf, oldTombstones } from '../../src/leaderless/core/tombstones.ts';
+import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { PeerReply, PeerRequest } from './messages.ts';
 import { type Process, replicaSetOf } from './process.ts';

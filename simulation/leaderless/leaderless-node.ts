@@ -4,7 +4,6 @@
  * compares replicas.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import { commonAncestor, type MergeBase, resolve } from '../../src/document/resolve.ts';
 import { digestOf, type Revision } from '../../src/document/revision.ts';
 import type { RevisionGraph } from '../../src/document/revision-graph.ts';
@@ -20,6 +19,7 @@ import type { Clock } from '../../src/runtime/ports.ts';
 import type { OwnerReplacement } from '../../src/services/services.ts';
 import type { Entry } from '../../src/store/store.ts';
 import type { SimulatedClock } from '../clock.ts';
+import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { World } from '../world.ts';
 import { AnswerDesk } from './answer-desk.ts';

@@ -4,7 +4,6 @@
  * replicated revisions are joined unchanged, and graves judge revisions that arrive for dead documents.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import { compareRevisions, type Revision } from '../../src/document/revision.ts';
 import {
   addRevision,
@@ -36,6 +35,7 @@ import {
 } from '../../src/leaderless/core/hash-buckets.ts';
 import type { Tombstone } from '../../src/leaderless/core/tombstones.ts';
 import type { Operation } from '../../src/store/store.ts';
+import { digest128 } from '../digest.ts';
 import type { CommitOutcome, SimulatedDisk } from '../disk.ts';
 import type { LeaderlessCanary } from './canaries.ts';
 import type { ToldRevision } from './messages.ts';

@@ -2,7 +2,6 @@
  * Connects the production code of reads and writes to the simulated node, as src/leaderless/round-ports.ts does on a real one.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import type { Reply } from '../../src/leaderless/call-batches.ts';
 import { graveOf, tombstonesGraph } from '../../src/leaderless/core/graves.ts';
 import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
@@ -10,6 +9,7 @@ import type { DeliveryOutcome, SendParcel } from '../../src/leaderless/delivery.
 import type { ReadRoundPorts } from '../../src/leaderless/read-round.ts';
 import type { ToldDocument } from '../../src/leaderless/revision-codec.ts';
 import type { WriteRoundPorts } from '../../src/leaderless/write-round.ts';
+import { digest128 } from '../digest.ts';
 import type { AnswerDesk } from './answer-desk.ts';
 import type { HintDesk } from './hint-desk.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';

@@ -7,7 +7,6 @@
  * own first. There are no faults and no repairs, so the result shows the effect of the counts alone.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import type { Revision } from '../../src/document/revision.ts';
 import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
 import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
@@ -24,6 +23,7 @@ import {
   type WriteState,
   writeOutcome,
 } from '../../src/leaderless/core/write-coordinator.ts';
+import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, World } from '../world.ts';
 

@@ -4,9 +4,9 @@
  * first: there it must never find a sibling of its own acknowledged writes.
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type World } from '../world.ts';
 import type { LeaderlessCluster } from './cluster.ts';

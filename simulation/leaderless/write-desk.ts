@@ -1,6 +1,5 @@
 /** Coordinates writes of a simulated replica, like src/leaderless/quorum-writes.ts and the database's turn in production. */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/revision.ts';
 import { isLeaf, nodeOf, winnerOf } from '../../src/document/revision-graph.ts';
 import { pathOf } from '../../src/document/revision-path.ts';
@@ -8,6 +7,7 @@ import { nextStampTime, type StampTime } from '../../src/document/stamp.ts';
 import { hasDerivedForm } from '../../src/document/tree-projection.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { WriteRound, type WriteRoundPorts } from '../../src/leaderless/write-round.ts';
+import { digest128 } from '../digest.ts';
 import type { HintDesk } from './hint-desk.ts';
 import type { ToldRevision, WriteAnswer, WriteRequest } from './messages.ts';
 import { type Process, replicaSetOf, type SimulatedDatabase } from './process.ts';

@@ -7,7 +7,6 @@
  *     content 7 ── { calendar 3-b… } ──► content 8       every node of a region that has applied the command has content 8
  */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import type { RevisionPath } from '../../src/document/document.ts';
 import { deriveRevision, type Revision } from '../../src/document/revision.ts';
 import {
@@ -35,6 +34,7 @@ import {
 } from '../../src/document/stamp.ts';
 import { hasDerivedForm, treeLeaves } from '../../src/document/tree-projection.ts';
 import type { Checkpoint } from '../../src/multi-leader/core/checkpoint.ts';
+import { digest128 } from '../digest.ts';
 
 /** A revision as replicas tell it to each other. */
 export interface ToldRevision {

@@ -1,6 +1,5 @@
 /** Settles conflicts by a rule, with the steps of src/database/conflict-settler.ts: it gives the revisions that end a conflict. */
 
-import { digest128 } from '../../src/client/sha256.ts';
 import {
   commonAncestor,
   type MergeBase,
@@ -12,6 +11,7 @@ import type { Revision } from '../../src/document/revision.ts';
 import { isInConflict, nodeOf } from '../../src/document/revision-graph.ts';
 import { ruleNamed } from '../../src/document/text-rule.ts';
 import { derivedTombstone } from '../../src/document/tree-projection.ts';
+import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
 import { type Content, type HeldDocument, madeRevision, type ToldRevision } from './content.ts';
 

@@ -1,6 +1,6 @@
 /** The happenings of a run so far, and the state of the cluster after each of them. */
 
-import { digest128 } from '../../../src/client/sha256.ts';
+import { digest128 } from '../../digest.ts';
 import type { Happening } from '../happening.ts';
 import type { ClusterState } from '../run.ts';
 import type { Setup } from '../setup.ts';

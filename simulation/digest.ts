@@ -1,0 +1,17 @@
+/** The digest of simulated replicas. Node's own SHA-256 is several times faster, but a browser could not load an import of it. */
+
+import { digest128 as portableDigest } from '../src/client/sha256.ts';
+import type { Digest } from '../src/document/revision.ts';
+
+interface Host {
+  readonly process?: {
+    getBuiltinModule?(name: 'node:crypto'): { hash(algorithm: string, bytes: Uint8Array): string };
+  };
+}
+
+const native = (globalThis as Host).process?.getBuiltinModule?.('node:crypto');
+
+export const digest128: Digest = (bytes, behind) =>
+  native === undefined || behind !== undefined
+    ? portableDigest(bytes, behind)
+    : native.hash('sha256', bytes).slice(0, 32);
