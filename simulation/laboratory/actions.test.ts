@@ -40,6 +40,16 @@ describe.each([
     expect(why(run, all(run, 'answered')[1]!)).toMatch(/^read! read /);
   });
 
+  it('takes a write that arrives right after a restart', async () => {
+    const run = await played(
+      'free-play',
+      story,
+      [1_500, { kind: 'restart', node: 'n1' }],
+      [1_500, write('n1', 'a')],
+    );
+    expect(outcomes(run)).toBe('ok a');
+  });
+
   it('cuts one direction alone, and slows a node', async () => {
     const run = await played(
       'free-play',

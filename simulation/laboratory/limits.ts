@@ -7,6 +7,7 @@ export const limits = {
   /** The latest time of an action, in microseconds. The run goes on for some seconds after it. */
   time: 60_000_000,
   valueLength: 40,
+  documents: 8,
   lines: 8,
   slowMs: 2_000,
   skewMs: 3_600_000,

@@ -60,7 +60,7 @@ export function parseLink(url: string): Link {
   const fingerprint = query.get('fingerprint');
   if (fingerprint !== null && !/^[0-9a-f]{1,32}$/.test(fingerprint))
     throw invalid('fingerprint', fingerprint, { en: 'hexadecimal digits', ko: '16진수' });
-  checkWhole('actions', query.getAll('do').length, 0, limits.actions);
+  checkWhole('number of actions', query.getAll('do').length, 0, limits.actions);
   return {
     scenario: query.get('scenario') ?? firstScenario,
     story: query.has('story') ? whole('story') : 0,

@@ -158,8 +158,8 @@ const claims: Readonly<Record<string, readonly Claims[]>> = {
     },
   ],
   'two-datacenters': [
-    { chapters: 4, outcomes: 'ok Gangneung, ok Busan, ok Jeju', end: 'Busan+Jeju' },
-    { chapters: 4, outcomes: 'ok Gangneung, ok Busan, ok Jeju', end: 'Busan' },
+    { chapters: 4, outcomes: 'ok Sokcho, ok Busan, ok Jeju', end: 'Busan+Jeju' },
+    { chapters: 4, outcomes: 'ok Sokcho, ok Busan, ok Jeju', end: 'Busan' },
   ],
   'calendar-on-a-plane': [
     {
@@ -186,7 +186,7 @@ const claims: Readonly<Record<string, readonly Claims[]>> = {
   'add-never-change': [
     {
       chapters: 4,
-      outcomes: 'ok Gangneung, ok Busan, ok Jeju',
+      outcomes: 'ok Sokcho, ok Busan, ok Jeju',
       end: 'Busan+Jeju',
       more(run) {
         expect(shown(run, asking(run))).toEqual(['Busan', 'Jeju', 'Busan', 'Jeju']);
@@ -239,7 +239,7 @@ const claims: Readonly<Record<string, readonly Claims[]>> = {
   ],
   'only-a-cut-asks': [
     { chapters: 5, outcomes: 'ok Seoul, refused Busan, ok Jeju', end: 'Jeju' },
-    { chapters: 4, outcomes: 'ok Gangneung, ok Busan, ok Jeju', end: 'Busan+Jeju' },
+    { chapters: 4, outcomes: 'ok Sokcho, ok Busan, ok Jeju', end: 'Busan+Jeju' },
     { chapters: 4, outcomes: 'ok Seoul, partial Busan, ok Jeju', end: 'Busan+Jeju' },
   ],
   'n-r-w': [

@@ -7,7 +7,11 @@ import { namesOf } from './stage.ts';
 export function checkChoices(setup: Setup, { actions, seed, until = 0 }: Choices): void {
   checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER);
   checkWhole('until', until, 0, limits.time);
-  checkWhole('actions', actions.length, 0, limits.actions);
+  checkWhole('number of actions', actions.length, 0, limits.actions);
+  const documents = new Set(
+    actions.flatMap(({ action }) => (action.kind === 'write' ? (action.document ?? setup.document) : [])),
+  );
+  checkWhole('number of documents', documents.size, 0, limits.documents);
   for (const { action, at } of actions) {
     checkWhole('at', at, 0, limits.time);
     checkAction(setup, action);

@@ -115,10 +115,10 @@ export class Recorder implements Observer {
     const seen = this.#look(name);
     if (seen !== undefined) return { ...seen, status };
     const last = this.#last.get(name)?.state ?? unstarted;
-    // An office ends with the process.
+    // An office in an epoch ends with the process.
     return {
       ...last,
-      role: last.role === 'leader' || last.role === 'candidate' ? 'follower' : last.role,
+      role: last.epoch === undefined ? last.role : 'follower',
       status,
     };
   }

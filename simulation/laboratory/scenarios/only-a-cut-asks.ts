@@ -109,11 +109,11 @@ function* withManyLeaders(run: Director): Waiting {
   run.chapter({
     en: [
       'Three leaders',
-      'Each city has a leader of its own. Minsu writes “Gangneung”, and the others copy it.',
+      'Each city has a leader of its own. Minsu writes “Sokcho”, and the others copy it.',
     ],
-    ko: ['리더가 셋입니다', '도시마다 리더가 있습니다. 민수가 ‘강릉’을 쓰면 다른 도시에서 복제해 갑니다.'],
+    ko: ['리더가 셋입니다', '도시마다 리더가 있습니다. 민수가 ‘속초’를 쓰면 다른 도시에서 복제해 갑니다.'],
   });
-  yield* shared(run, 'Gangneung');
+  yield* shared(run, 'Sokcho');
   yield* cut(
     run,
     { alone: 'n1', other: 'n2', client: 'emma' },

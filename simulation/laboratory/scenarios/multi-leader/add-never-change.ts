@@ -26,14 +26,14 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'Four cities, one revision',
-      'Minsu writes “Gangneung”. That revision will never change. An edit makes a new revision, which names its parent.',
+      'Minsu writes “Sokcho”. That revision will never change. An edit makes a new revision, which names its parent.',
     ],
     ko: [
       '네 도시, 리비전 하나',
-      '민수가 ‘강릉’을 씁니다. 이 리비전은 앞으로 바뀌지 않습니다. 문서를 고치면 부모를 가리키는 새 리비전이 생깁니다.',
+      '민수가 ‘속초’를 씁니다. 이 리비전은 앞으로 바뀌지 않습니다. 문서를 고치면 부모를 가리키는 새 리비전이 생깁니다.',
     ],
   });
-  yield* shared(run, 'Gangneung');
+  yield* shared(run, 'Sokcho');
   for (const from of ['n1', 'n3']) for (const to of ['n2', 'n4']) run.act({ kind: 'cut', from, to });
   run.chapter({
     en: [

@@ -36,8 +36,7 @@ function* script(run: Director): Waiting {
       '민수와 지영은 캘린더를 함께 씁니다. 민수의 휴대폰에는 복제본이 들어 있어서, 월요일 치과 예약을 먼저 저장하고 노드에는 나중에 알립니다.',
     ],
   });
-  yield* run.first(run.nodes, ({ role }) => role === 'leader');
-  yield* run.rest();
+  yield* run.rest(200);
   yield* run.write('phone', 'phone', 'Dentist');
   yield* run.spread('Dentist');
   yield* run.rest(200);
@@ -55,17 +54,17 @@ function* script(run: Director): Waiting {
   yield* run.rest();
   yield* run.write('phone', 'phone', 'Hiking', { document: 'sunday' });
   yield* run.rest();
-  yield* run.write('jiyeong', 'n1', 'Dinner', { document: 'friday' });
+  yield* run.write('jiyeong', 'n1', 'Dinner', { document: 'saturday' });
   yield* run.rest(300);
   run.chapter(
     {
       en: [
         'Two different calendars',
-        'Above the clouds Minsu planned a hike for Sunday. On the ground Jiyeong added a dinner on Friday.',
+        'Above the clouds Minsu planned a hike for Sunday. On the ground Jiyeong added a dinner on Saturday.',
       ],
       ko: [
         '서로 달라진 캘린더',
-        '민수는 구름 위에서 일요일 등산을, 지영은 땅에서 금요일 저녁 약속을 넣었습니다.',
+        '민수는 구름 위에서 일요일 등산을, 지영은 땅에서 토요일 저녁 약속을 넣었습니다.',
       ],
     },
     question,
@@ -73,7 +72,7 @@ function* script(run: Director): Waiting {
   yield* run.rest();
   run.act({ kind: 'rejoin', node: 'phone' });
   yield* run.spread('Hiking', replicas, 'sunday');
-  yield* run.spread('Dinner', replicas, 'friday');
+  yield* run.spread('Dinner', replicas, 'saturday');
   run.chapter({
     en: [
       'A full week',

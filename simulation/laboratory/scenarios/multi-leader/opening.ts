@@ -18,10 +18,9 @@ export function multiLeaderStory(script: Script, setup?: Partial<Setup>): Story 
   return storyOf(MultiLeaderStage, { ...usual, ...setup }, script);
 }
 
-/** Waits until all regions lead. Then Minsu writes a value, and all of them get it. */
+/** Minsu writes a value, and all regions get it. */
 export function* shared(run: Director, value: string): Waiting {
-  yield () => run.nodes.every((name) => run.state(name).role === 'leader');
-  yield* run.rest();
+  yield* run.rest(200);
   yield* run.write('minsu', 'n1', value);
   yield* run.spread(value);
   yield* run.rest(400);

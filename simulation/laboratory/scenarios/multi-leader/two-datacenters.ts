@@ -43,14 +43,14 @@ function* cutApart(run: Director): Waiting {
   run.chapter({
     en: [
       'A leader in each city',
-      'Both nodes take writes, answer at once, and copy from each other afterwards. Minsu proposes “Gangneung” for the trip.',
+      'Both nodes take writes, answer at once, and copy from each other afterwards. Minsu proposes “Sokcho” for the trip.',
     ],
     ko: [
       '도시마다 리더가 있습니다',
-      '두 노드 모두 쓰기를 받아 바로 답하고, 복제는 그 뒤에 합니다. 민수가 여행지로 ‘강릉’을 제안합니다.',
+      '두 노드 모두 쓰기를 받아 바로 답하고, 복제는 그 뒤에 합니다. 민수가 여행지로 ‘속초’를 제안합니다.',
     ],
   });
-  yield* shared(run, 'Gangneung');
+  yield* shared(run, 'Sokcho');
   run.act({ kind: 'cut', from: 'n1', to: 'n2' });
   run.chapter({
     en: [
@@ -73,11 +73,11 @@ function* editBoth(run: Director, question: QuestionWords): Waiting {
     {
       en: [
         'Both hear “saved”',
-        'Minsu changed “Gangneung” to “Busan”. A moment later Emma changed “Gangneung” to “Jeju”. Neither knows of the other edit.',
+        'Minsu changed “Sokcho” to “Busan”. A moment later Emma changed “Sokcho” to “Jeju”. Neither knows of the other edit.',
       ],
       ko: [
         '둘 다 “저장됨”을 받습니다',
-        '민수는 ‘강릉’을 ‘부산’으로, 잠시 뒤 엠마는 ‘강릉’을 ‘제주’로 고쳤습니다. 서로 상대가 고친 줄은 모릅니다.',
+        '민수는 ‘속초’를 ‘부산’으로, 잠시 뒤 엠마는 ‘속초’를 ‘제주’로 고쳤습니다. 서로 상대가 고친 줄은 모릅니다.',
       ],
     },
     question,

@@ -53,32 +53,41 @@ export class MultiLeaderStage implements Stage {
 
   look(name: string): ReturnType<Stage['look']> {
     const machine = this.machine(name);
-    if (machine.process() === undefined) return undefined;
-    const documents = documentsOf(this.#contentOf(name));
-    if (machine instanceof PhoneMachine) return { role: 'phone', documents, kept: [] };
-    return { role: machine.isLeader() ? 'leader' : 'candidate', documents, kept: [] };
+    const isPhone = machine instanceof PhoneMachine;
+    if (!isPhone && !machine.isUp() && machine.process() === undefined) return undefined;
+    return { role: isPhone ? 'phone' : 'leader', documents: documentsOf(this.#contentOf(name)), kept: [] };
   }
 
+  /** A node that has just started answers once it has elected itself and applied its log. */
   serve(request: Asked, reply: Reply): void {
+    const { world } = this.#surroundings;
+    const machine = this.machine(request.node);
+    const process = machine.process();
+    const isReady = () =>
+      machine instanceof PhoneMachine ||
+      (machine.isLeader() && machine.applied()?.epochTerm === machine.term());
+    const attempt = world.carry((): void =>
+      process?.run(() => (isReady() ? this.#answer(request, reply) : world.after(tendTime, attempt))),
+    );
+    attempt();
+  }
+
+  #answer(request: Asked, reply: Reply): void {
     const { client, document, node } = request;
-    this.machine(node)
-      .process()
-      ?.run(() => {
-        const sides = sidesOf(this.#contentOf(node), document);
-        const revisions = sides.map(({ revision }) => revision);
-        if (request.kind === 'read') {
-          this.#seen.set(client, revisions);
-          return reply({ outcome: 'ok', values: sides.map(({ value }) => value), copies: [node] });
-        }
-        // A client settles a conflict only if it has read all sides. Phones know no revisions with several parents.
-        const settles = client !== node && revisions.every((one) => this.#seen.get(client)?.includes(one));
-        const body = bodyOf(request, sides[0]?.value);
-        this.#write(
-          node,
-          { id: document, base: revisions[0], deleted: false, body, ...(settles && { sides: revisions }) },
-          reply,
-        );
-      });
+    const sides = sidesOf(this.#contentOf(node), document);
+    const revisions = sides.map(({ revision }) => revision);
+    if (request.kind === 'read') {
+      this.#seen.set(client, revisions);
+      return reply({ outcome: 'ok', values: sides.map(({ value }) => value), copies: [node] });
+    }
+    // A client settles a conflict only if it has read all sides. Phones know no revisions with several parents.
+    const settles = client !== node && revisions.every((one) => this.#seen.get(client)?.includes(one));
+    const body = bodyOf(request, sides[0]?.value);
+    this.#write(
+      node,
+      { id: document, base: revisions[0], deleted: false, body, ...(settles && { sides: revisions }) },
+      reply,
+    );
   }
 
   #write(name: string, edit: Edit, reply: Reply): void {
@@ -147,12 +156,16 @@ export class MultiLeaderStage implements Stage {
       );
   }
 
-  /** A node begins to pull once it leads, and settles conflicts once it has some. */
+  /** A node takes the lead of its region without waiting for a time-out. Then it pulls, and settles conflicts. */
   #tendLater(): void {
     const { recorder, world } = this.#surroundings;
     world.after(tendTime, () => {
       for (const [name, { machine, replica }] of this.#nodes)
-        if (machine.isUp()) recorder.becauseOfState(name, () => replica.tend());
+        if (machine.isUp())
+          recorder.becauseOfState(name, () => {
+            if (machine.isLeader()) replica.tend();
+            else machine.request((id) => ({ kind: 'promote', id }));
+          });
       this.#tendLater();
     });
   }
