@@ -1,6 +1,7 @@
 /** Which node the page asks: the one that served it, and the next one when that falls silent. */
 
 import { signal } from '@preact/signals';
+import { person } from './session.ts';
 
 /** All addresses of nodes end with a slash. */
 export const servingNode = new URL('..', document.baseURI).href;
@@ -15,7 +16,7 @@ export function learnNodes(urls: readonly string[]): void {
   if (all.join() !== knownNodes.peek().join()) knownNodes.value = all;
 }
 
-/** Turns to the first other node that answers. Says whether there is one. */
+/** Turns to the first other node that answers and knows the person. Says whether there is one. */
 export async function leaveNode(silent: string): Promise<boolean> {
   if (askedNode.peek() !== silent) return true;
   search ??= Promise.any(
@@ -40,7 +41,9 @@ export async function leaveNode(silent: string): Promise<boolean> {
 async function probe(node: string): Promise<string> {
   const signal = AbortSignal.timeout(probeMsMax);
   const answer = await fetch(`${node}_session`, { credentials: 'include', signal });
-  if (answer.status >= 500) throw new Error(`${node} answers ${answer.status}.`);
+  const { userCtx } = await answer.json();
+  if (!answer.ok || userCtx.name !== person.peek()?.name)
+    throw new Error(`${node} does not have the session.`);
   return node;
 }
 

@@ -1,5 +1,5 @@
-import { askedNode, knownNodes } from '../api/nodes.ts';
 import { ask } from '../api/requests.ts';
+import { overview } from '../cluster/watch.ts';
 import { type Answer, useAnswer } from '../parts/answers.ts';
 import { Listing, type Rows, refreshMs, rowsPerPage } from '../parts/listing.tsx';
 import { amendPlace, place } from '../shell/place.ts';
@@ -34,19 +34,7 @@ export function ReplicationsPage() {
         <h1>{words().title}</h1>
         <NewReplication onDone={lasting.reload} />
       </div>
-      <p class="facts quiet">
-        <span>
-          {words().about} <b>{new URL(askedNode.value).host}</b>
-        </span>
-        {knownNodes.value.length > 1 && words().nodes}
-        {knownNodes.value
-          .filter((node) => node !== askedNode.value)
-          .map((node) => (
-            <a key={node} href={`${node}_console/#/replications`}>
-              {new URL(node).host}
-            </a>
-          ))}
-      </p>
+      <Nodes />
       <h2>{words().lasting}</h2>
       <JobTable of={lasting} parameter="docs" empty={words().none} />
       <div class="heading">
@@ -66,6 +54,23 @@ export function ReplicationsPage() {
         empty={others?.next ? words().later : isFiltered ? words().noneWaits : words().none}
       />
     </>
+  );
+}
+
+function Nodes() {
+  const { node, nodes = [] } = overview.value ?? {};
+  const others = nodes.filter(({ name, url }) => url && name !== node);
+  return (
+    <p class="facts quiet">
+      <span>
+        {words().about} <b>{node ?? words().here}</b>.
+      </span>
+      {others.map(({ name, url }) => (
+        <a key={name} href={`${url}/_console/#/replications`}>
+          {words().openAt(name)}
+        </a>
+      ))}
+    </p>
   );
 }
 

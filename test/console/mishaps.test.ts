@@ -120,9 +120,8 @@ test('a text outlasts a fault in it, another page, the end of the session and th
     (url) => url.pathname.endsWith('/orders') && url.search === '',
     async (route) => {
       await page.context().clearCookies();
-      await route.fulfill({
-        response: await route.fetch({ headers: { 'content-type': 'application/json' } }),
-      });
+      const refusal = await fetch(route.request().url(), { method: 'POST' });
+      await route.fulfill({ status: refusal.status, json: await refusal.json() });
     },
     { times: 1 },
   );

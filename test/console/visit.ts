@@ -24,6 +24,9 @@ const looks = process.env.TERCET_SCREENS === 'all' ? allLooks : allLooks.slice(0
 /** Chromium logs each refusal of a node, also those that the page expects and shows. */
 const refusal = /^Failed to load resource: the server responded with a status of 4\d\d/;
 
+/** When a node is slow, the page tries the others, whose CORS settings may keep it out. */
+const refusedProbe = /\/_session' .* blocked by CORS|ERR_FAILED \S+\/_session$/;
+
 interface Visiting extends BrowserContextOptions {
   /** Errors that the test causes, such as `/ERR_CONNECTION/` when it kills a node. */
   readonly expected?: RegExp;
@@ -41,7 +44,7 @@ export async function visit(
   context.on('weberror', (error) => errors.push(String(error.error().stack)));
   context.on('console', (message) => {
     const text = `${message.text()} ${message.location().url}`;
-    const isRefusal = refusal.test(text) && !text.includes('/_console/');
+    const isRefusal = (refusal.test(text) && !text.includes('/_console/')) || refusedProbe.test(text);
     if (message.type() === 'error' && !isRefusal && !expected?.test(text)) errors.push(text);
   });
   const page = await context.newPage();
