@@ -1,11 +1,10 @@
 /** Settles siblings in the turn that makes them, by the rule of a leaderless database (document/resolve.ts). */
 
-import { readJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
-import { commonAncestor, type MergeBase, type ResolvableLeaf, resolve } from '../document/resolve.ts';
+import { mergeBase } from '../document/merge-base.ts';
+import { type MergeBase, type ResolvableLeaf, resolve } from '../document/resolve.ts';
 import { type Digest, generationMax, generationOf, type Revision } from '../document/revision.ts';
 import { addRevision, nodeOf, type RevisionNode } from '../document/revision-graph.ts';
-import { ancestryOf } from '../document/text-ancestry.ts';
+import { textRule } from '../document/text-rule.ts';
 import { assert } from '../errors.ts';
 import { settle } from './placing.ts';
 import type { Head } from './records.ts';
@@ -64,14 +63,5 @@ export function baseOf(turn: Turn, head: Head, live: readonly Revision[]): Merge
     if (revision === winner) return head;
     return nodeOf(graph, revision)?.stored === true ? turn.body(id, revision) : undefined;
   };
-  const bodyOf = (revision: Revision) => {
-    const found = recordOf(revision);
-    return found && (readJsonText(found.body) as JsonObject);
-  };
-  const ancestry = () => ancestryOf(graph, live, bodyOf);
-  const ancestor = live.length < 2 ? 'none' : commonAncestor(graph, live);
-  if (ancestor === 'none') return { kind: 'none', ancestry };
-  const record = ancestor === 'stemmed' ? undefined : recordOf(ancestor);
-  if (record === undefined) return { kind: 'lost', ancestry };
-  return { kind: 'known', body: record.body, attachments: record.attachments, ancestry };
+  return mergeBase(graph, live, recordOf, textRule);
 }

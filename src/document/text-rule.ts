@@ -3,9 +3,17 @@
 import { withState } from './live-text.ts';
 import { areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
 import type { ResolverRule, Rule } from './resolve.ts';
-import { ancestryOf } from './text-ancestry.ts';
+import { ancestryOf, choicesOfSides } from './text-ancestry.ts';
 
-export const textRule = { ancestryOf, areEqualTexts, hasTextOrNone, mergedText, withoutText, withState };
+export const textRule = {
+  ancestryOf,
+  areEqualTexts,
+  choicesOfSides,
+  hasTextOrNone,
+  mergedText,
+  withoutText,
+  withState,
+};
 
 export type TextRule = typeof textRule;
 

@@ -3,8 +3,8 @@
 import { canonicalJson } from '../../document/canonical-json.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { JsonObject } from '../../document/json-values.ts';
-import { deriveRevision, type Revision } from '../../document/revision.ts';
-import { addRevision, isLeaf, nodeOf } from '../../document/revision-graph.ts';
+import { deriveRevision, normalizedParents, type Revision } from '../../document/revision.ts';
+import { graphOf, isLeaf, nodeOf, union } from '../../document/revision-graph.ts';
 import { readHistory } from '../../document/synced-document.ts';
 import { type Entry, type HeldVersion, versionIn, type Writing, withGraph } from './entry.ts';
 
@@ -59,7 +59,8 @@ export function withOwn(entry: Entry, rev: Revision, made: Edit, { ms, user }: W
   const { attachments, body, deleted = false, draft, parents } = made;
   const before = readHistory(entry.history);
   if (nodeOf(before, rev)) return entry;
-  const { graph } = addRevision(before, { revision: rev, parents, deleted, stored: false });
+  const node = { revision: rev, parents: normalizedParents(parents), deleted, stored: false };
+  const graph = union(before, graphOf([node]));
   const version: HeldVersion = { rev, body, attachments, user, ms, isOwn: true, draft };
   return withGraph(
     { ...entry, versions: [...entry.versions, version], unsent: [rev, ...(entry.unsent ?? [])] },

@@ -5,10 +5,10 @@
  * thousand devices need not send the same merge.
  */
 
-import { commonAncestor, type MergeBase, type ResolvableLeaf, settleLeaves } from '../../document/resolve.ts';
+import { mergeBase } from '../../document/merge-base.ts';
+import { type ResolvableLeaf, settleLeaves } from '../../document/resolve.ts';
 import type { Revision } from '../../document/revision.ts';
-import { readStoredJson } from '../../document/stored-json.ts';
-import { readHistory, sidesOf, type Version } from '../../document/synced-document.ts';
+import { readHistory, type Version } from '../../document/synced-document.ts';
 import { derivedTombstone } from '../../document/tree-projection.ts';
 import { bytesOf, textOf, withOwn } from './edits.ts';
 import { type Entry, sidesIn, versionIn, type Writing } from './entry.ts';
@@ -17,38 +17,31 @@ export function merged(entry: Entry, writing: Writing): Entry {
   const { digest, rule } = writing;
   const sides = sidesIn(entry);
   if (rule === undefined || sides.length < 2 || !sides.some(({ isOwn }) => isOwn)) return entry;
-  const settlement = settleLeaves(rule, { leaves: sides.map(leafOf), base: baseIn(entry, writing) }, digest);
-  if (settlement.kind === 'ended') {
-    const end = (before: Entry, side: Revision) =>
-      withOwn(
-        before,
-        derivedTombstone(side, digest),
-        { parents: [side], deleted: true, body: '{}' },
-        writing,
-      );
-    return settlement.revisions.reduce(end, entry);
+  const text = rule === 'merge' ? undefined : rule;
+  const recordOf = (revision: Revision) => {
+    const version = versionIn(entry, revision);
+    return version && leafOf(version);
+  };
+  const end = (before: Entry, side: Revision) =>
+    withOwn(before, derivedTombstone(side, digest), { parents: [side], deleted: true, body: '{}' }, writing);
+  for (const some of text?.choicesOfSides(sides) ?? [sides]) {
+    const base = mergeBase(
+      readHistory(entry.history),
+      some.map(({ rev }) => rev),
+      recordOf,
+      text,
+    );
+    const settlement = settleLeaves(rule, { leaves: some.map(leafOf), base }, digest);
+    let next = settlement.kind === 'ended' ? settlement.revisions.reduce(end, entry) : entry;
+    if (settlement.kind === 'merged') {
+      const merge = settlement.revision;
+      next = withOwn(entry, merge.revision, { ...merge, body: textOf(merge.body) }, writing);
+    }
+    if (next !== entry) return merged(next, writing);
   }
-  if (settlement.kind !== 'merged') return entry;
-  const merge = settlement.revision;
-  return withOwn(entry, merge.revision, { ...merge, body: textOf(merge.body) }, writing);
+  return entry;
 }
 
 export function leafOf({ attachments = [], body, rev }: Version): ResolvableLeaf {
   return { revision: rev, deleted: false, body: bytesOf(body), attachments, stamp: undefined };
-}
-
-function baseIn(entry: Entry, { rule }: Writing): MergeBase {
-  const graph = readHistory(entry.history);
-  const ancestor = commonAncestor(graph, sidesOf(graph));
-  const base = versionIn(entry, ancestor);
-  if (base === undefined) return { kind: ancestor === 'none' ? 'none' : 'lost' };
-  const parsed = (revision: Revision) => {
-    const version = versionIn(entry, revision);
-    return version && readStoredJson(version.body);
-  };
-  return {
-    kind: 'known',
-    ...leafOf(base),
-    ...(typeof rule === 'object' && { ancestry: () => rule.ancestryOf(graph, sidesOf(graph), parsed) }),
-  };
 }

@@ -1,9 +1,9 @@
 /** The calls that only a device has. shapes.ts describes them. */
 
-import { hasStatus, isPassing, NoAnswerError } from '../../client/client-errors.ts';
+import { hasStatus, isPassing, NoAnswerError, refusal } from '../../client/client-errors.ts';
 import type { Call } from '../../client/shapes.ts';
 import { pause } from '../../client/waiting.ts';
-import type { Revision } from '../../document/revision.ts';
+import { parseRevision, type Revision } from '../../document/revision.ts';
 import { edit } from '../core/edits.ts';
 import { type Entry, sideAfter } from '../core/entry.ts';
 import { merged } from '../core/merges.ts';
@@ -78,6 +78,7 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
     async save(seen, members) {
       const { _id: id } = seen;
       checkId(id);
+      if (seen._rev !== undefined && !parseRevision(seen._rev)) throw refusal('Invalid rev format');
       const saving = {
         id,
         rev: seen._rev as Revision,

@@ -18,7 +18,7 @@ import type { Link } from './link.ts';
 
 type Failed = Refusal & { readonly id: string };
 
-const documentsMax = 200;
+const documentsMax = 1_000;
 const lengthMax = 500_000;
 /** Errors that the same edit would get again. */
 const lasting = /forbidden|unauthorized|doc_validation|bad_request|too_large|illegal_docid|missing_stub/;
