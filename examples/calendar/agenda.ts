@@ -3,10 +3,16 @@
 import { computed, signal } from '@preact/signals';
 import { matcher } from '../shared/search.tsx';
 import { country } from './countries.ts';
-import { calendar, isStored } from './database.ts';
+import { calendar, isEvent, isStored } from './database.ts';
 import { titleOf } from './describe.ts';
 import type { CalendarEvent, Details, Holiday } from './events/event.ts';
-import { type Occurrence, occurrenceOn, occurrencesWithin } from './events/occurrences.ts';
+import {
+  inAnyZone,
+  type Occurrence,
+  occurrenceOn,
+  occurrencesWithin,
+  touches,
+} from './events/occurrences.ts';
 import { addDays, type Days, dayOf, deviceZone, localTime, minuteMs } from './events/times.ts';
 
 export interface Item extends Occurrence {
@@ -32,17 +38,23 @@ export function chooseDay(day: string): void {
   chosenDay.value = day;
 }
 
-const events = computed(() =>
-  calendar.documents.value.flatMap((entry): Item['event'][] => {
-    if (entry.kind === 'event') return [entry];
-    if (entry.country !== country) return [];
-    const when = `${entry.date}/${addDays(entry.date, entry.days - 1)}`;
-    return [{ kind: 'event', title: titleOf(entry), when, type: entry.type }];
-  }),
-);
+const events = computed((): readonly Item['event'][] => {
+  const all = calendar.documents.value;
+  const holidays = all
+    .filter((entry) => entry.kind === 'holiday')
+    .filter((entry) => entry.country === country);
+  return [...holidays.map(asEvent), ...all.filter(isEvent)];
+});
+
+function asEvent(holiday: Holiday): Item['event'] {
+  const { date, days, type } = holiday;
+  return { kind: 'event', title: titleOf(holiday), when: `${date}/${addDays(date, days - 1)}`, type };
+}
 
 export const keyOf = ({ event, day }: Item) => `${isStored(event) ? event._id : event.title} ${day}`;
 export const toneOf = ({ event, colour = 'blue' }: Item) => (event.type ? `holiday ${event.type}` : colour);
+const isSame = (one: Item, other: Item) =>
+  one === other || (!isStored(one.event) && keyOf(one) === keyOf(other));
 const compare = (one: string, other: string) => Number(one > other) - Number(one < other);
 
 /** Another program may have written an event that makes no sense. The calendar still shows all others. */
@@ -58,17 +70,24 @@ function itemsOf(
   }
 }
 
-/** Gives a reader of the items on these days. After an edit it works out the changed event alone. */
+/** Gives a reader of the items on these days. After an edit elsewhere it returns the same list, so nothing is drawn again. */
 export function itemsWithin(days: Days, isWanted = (_event: CalendarEvent) => true): () => readonly Item[] {
   const find = occurrencesWithin(days, deviceZone);
+  const near = inAnyZone(days);
   const known = new WeakMap<CalendarEvent, readonly Item[]>();
   const remembered = (event: CalendarEvent) =>
     known.get(event) ?? known.set(event, itemsOf(event, find)).get(event)!;
-  return () =>
-    events.value
-      .filter(isWanted)
+  let last: readonly Item[] = [];
+  return () => {
+    const items = events.value
+      // Nearly all events of a large calendar end here, after a comparison of texts.
+      .filter((event) => (event.repeat || event.exceptions || touches(event.when, near)) && isWanted(event))
       .flatMap(remembered)
       .sort((one, other) => compare(one.local, other.local));
+    if (items.length !== last.length || items.some((item, index) => !isSame(item, last[index]!)))
+      last = items;
+    return last;
+  };
 }
 
 const foundMax = 100;

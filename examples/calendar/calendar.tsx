@@ -149,7 +149,12 @@ function View({ mayWrite }: { readonly mayWrite: boolean }) {
         </div>
       )}
       {(!isNarrow.value || view.value === 'week') && (
-        <Grid view={view.value} day={day} items={items.value} mayWrite={mayWrite} />
+        <Grid
+          view={view.value}
+          day={view.value === 'week' ? wholeWeeks([day, day])[0] : firstOfMonth.value}
+          items={items.value}
+          mayWrite={mayWrite}
+        />
       )}
     </>
   );

@@ -14,6 +14,10 @@ const { database } = calendar;
 
 export type StoredEvent = Stored<CalendarEvent>;
 
+export function isEvent(entry: Stored<Entry>): entry is StoredEvent {
+  return entry.kind === 'event' && typeof entry.when === 'string';
+}
+
 export function isStored(event: CalendarEvent): event is StoredEvent {
   return '_id' in event;
 }

@@ -146,7 +146,11 @@ test('a reader of a crowded calendar is told before typing, and the page draws o
   const crowd = Array.from({ length: 500 }, (_, index) =>
     eventOf(`Talk ${index}`, '2027-01-28T10:00/2027-01-28T11:00'),
   );
-  await calendar().bulk([...crowd, { kind: 'event', title: 'Talk without a time' }]);
+  await calendar().bulk([
+    ...crowd,
+    { kind: 'event', title: 'Talk without a time' },
+    eventOf('Talk', '2027-01-28/soon'),
+  ]);
   const validate_doc_update = 'function () { throw { forbidden: "Ask Mina." }; }';
   await stage.request('PUT', '/calendar/_design/rights', { validate_doc_update });
   const page = await inNewYork();

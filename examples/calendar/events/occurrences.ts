@@ -12,7 +12,9 @@ export interface Occurrence extends Details {
 }
 
 /** The clocks of two zones differ by 26 hours at most. */
-const zoneDays = 2;
+export function inAnyZone([first, last]: Days): Days {
+  return [addDays(first, -2), addDays(last, 2)];
+}
 
 export function isSeries({ repeat, exceptions = {} }: CalendarEvent): boolean {
   return Boolean(repeat) || Object.keys(exceptions).length > 0;
@@ -50,10 +52,8 @@ export function touches(when: string, [first, last]: Days): boolean {
 
 /** Gives the function that finds the occurrences of an event on these days of a viewer in this zone. */
 export function occurrencesWithin(days: Days, zone: string): (event: CalendarEvent) => readonly Occurrence[] {
-  const near: Days = [addDays(days[0], -zoneDays), addDays(days[1], zoneDays)];
+  const near = inAnyZone(days);
   return (event) => {
-    // Nearly all events of a large calendar end here, after a comparison of texts.
-    if (!isSeries(event) && !touches(event.when, near)) return [];
     const { when, repeat, exceptions = {} } = event;
     const earliest = addMinutes(near[0], -minutesBetween(...endsOf(when)));
     const keys = new Set([...daysOf(repeat, dayOf(when), [earliest, near[1]]), ...Object.keys(exceptions)]);

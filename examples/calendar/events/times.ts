@@ -14,8 +14,8 @@ export const isAllDay = (when: string) => !when.includes('T');
 const msOf = (time: string) => Date.parse(isAllDay(time) ? time : `${time}Z`);
 
 export function endsOf(when: string): readonly [string, string] {
-  const [start = '', end = start] = when.split('/');
-  return [start, end];
+  const slash = when.indexOf('/');
+  return slash < 0 ? [when, when] : [when.slice(0, slash), when.slice(slash + 1)];
 }
 
 export function minutesBetween(start: string, end: string): number {

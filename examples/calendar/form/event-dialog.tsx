@@ -74,7 +74,8 @@ export function EventDialog({ form }: { readonly form: Form }) {
       isOpen
       onClose={() => openForm.value?.key === form.key && show(undefined)}
     >
-      <form class="event" onSubmit={submit}>
+      {/* A person who opens an event wants to read it, and a focused field would bring up the phone's keyboard. */}
+      <form class="event" tabIndex={-1} autofocus={isStored(event)} onSubmit={submit}>
         <ReadOnly reason={refusal} />
         <Fields form={form} readOnly={refusal !== undefined} />
         {refusal === undefined && (

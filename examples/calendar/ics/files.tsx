@@ -3,7 +3,7 @@
 import { Download, Upload } from 'lucide-preact';
 import { useRef, useState } from 'preact/hooks';
 import { dictionary } from '../../shared/language.ts';
-import { calendar, type StoredEvent } from '../database.ts';
+import { calendar, isEvent, type StoredEvent } from '../database.ts';
 import type { CalendarEvent } from '../events/event.ts';
 import { Unreadable } from './text.ts';
 
@@ -49,9 +49,7 @@ const prefix = 'ics~';
 const batchSize = 500;
 
 function eventsByUid(): ReadonlyMap<string, StoredEvent> {
-  const events = calendar.documents.value
-    .filter((entry) => entry.kind === 'event')
-    .filter(({ when }) => when);
+  const events = calendar.documents.value.filter(isEvent);
   return new Map(
     events.map((event) => [event._id.slice(event._id.startsWith(prefix) ? prefix.length : 0), event]),
   );

@@ -17,7 +17,7 @@ import { open, openNew } from '../form/forms.ts';
 import { words } from '../words.ts';
 
 /** A day of the month has no room for more. The list of the day has all. */
-const rowsMax = 4;
+const rowsMax = 3;
 
 interface GridProps {
   readonly view: 'month' | 'week';
@@ -52,7 +52,7 @@ export function Grid({ view, day, items, mayWrite }: GridProps) {
     made.batchRendering(() => {
       made.gotoDate(day);
       made.setOption('events', drawn.map(inputOf));
-      made.render();
+      if (!made.el.hasChildNodes()) made.render();
     });
   }, [view, mayWrite, language.value, day, items]);
   return (
