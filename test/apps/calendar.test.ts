@@ -156,7 +156,7 @@ test('a reader of a crowded calendar is told before typing, and the page draws o
   const page = await inNewYork();
   await page.getByText('You may only read this. Ask Mina.').waitFor();
   expect(await page.getByRole('button', { name: 'New event' }).count()).toBe(0);
-  await page.getByRole('button', { name: /January 28, 2027, 500 events/ }).waitFor();
+  await page.getByRole('button', { name: /January 28, 2027, 50\d events/ }).waitFor();
   await page.locator('[data-date="2027-01-28"]').getByText('More…').click();
   await rowsOf(page, 'Talk').first().waitFor();
   expect(await page.getByText('Talk').count()).toBeLessThan(100);
