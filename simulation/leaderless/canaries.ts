@@ -106,7 +106,7 @@ export const leaderlessBugs: Readonly<Record<string, PlantedLeaderlessBug>> = {
     canary: { trustsForgetfulDisks: true },
     profile: 'leaderless-forgetful',
     seedsMax: 3,
-    seedFirst: 61,
+    seedFirst: 128,
   },
   'tombstone-forgotten-early': {
     explanation:
@@ -114,7 +114,7 @@ export const leaderlessBugs: Readonly<Record<string, PlantedLeaderlessBug>> = {
     canary: { forgetsEarly: true, believesTheDead: true },
     profile: 'leaderless-away',
     seedsMax: 8,
-    seedFirst: 130,
+    seedFirst: 148,
   },
   'tombstone-forgotten-young': {
     explanation:
