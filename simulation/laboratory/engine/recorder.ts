@@ -30,7 +30,7 @@ export class Recorder implements Observer {
   readonly #history: History;
   readonly #machines: readonly string[];
   readonly #look: Stage['look'];
-  readonly #last = new Map<string, { readonly state: NodeState; readonly json: string }>();
+  readonly #last = new Map<string, NodeState>();
   #cause: Cause | undefined;
 
   constructor(world: World, history: History, machines: readonly string[], look: Stage['look']) {
@@ -103,9 +103,8 @@ export class Recorder implements Observer {
     for (const name of this.#machines) {
       if (node !== undefined && node !== name) continue;
       const state = this.#stateOf(name);
-      const json = JSON.stringify(state);
-      if (json === this.#last.get(name)?.json) continue;
-      this.#last.set(name, { state, json });
+      if (isSame(state, this.#last.get(name))) continue;
+      this.#last.set(name, state);
       this.record({ kind: 'changed', node: name, state });
     }
   }
@@ -114,7 +113,7 @@ export class Recorder implements Observer {
     const status = this.#history.faults.status(name);
     const seen = this.#look(name);
     if (seen !== undefined) return { ...seen, status };
-    const last = this.#last.get(name)?.state ?? unstarted;
+    const last = this.#last.get(name) ?? unstarted;
     // An office in an epoch ends with the process.
     return {
       ...last,
@@ -147,4 +146,14 @@ export class Recorder implements Observer {
     this.#history.add({ id, at: this.#world.now(), ...(cause !== undefined && { cause }), ...occurrence });
     return id;
   }
+}
+
+/** Compares plain data. Most of a state is unchanged after a tick, and shared parts cost nothing. */
+function isSame(left: unknown, right: unknown): boolean {
+  if (left === right) return true;
+  if (!(left instanceof Object && right instanceof Object)) return false;
+  if (Array.isArray(left) && Array.isArray(right))
+    return left.length === right.length && left.every((item, index) => isSame(item, right[index]));
+  const keys = Object.keys(left) as (keyof object)[];
+  return keys.length === Object.keys(right).length && keys.every((key) => isSame(left[key], right[key]));
 }
