@@ -65,6 +65,23 @@ describe.each([
   });
 });
 
+it('keeps a node silent that is paused while its disk writes', async () => {
+  const { arrivesAt, to } = sent(await played('no-order'), 'join')[0]!;
+  const run = await played(
+    'no-order',
+    0,
+    [Math.ceil(arrivesAt / 1_000), { kind: 'pause', node: to }],
+    [500, { kind: 'resume', node: to }],
+  );
+  expect(sent(run, 'durable').find(({ from }) => from === to)!.at).toBe(500_000);
+});
+
+it('has one fingerprint for any order of the members of an action', async () => {
+  const one = await played('no-order', 0, [900, { kind: 'kill', node: 'n1' }]);
+  const other = await played('no-order', 0, [900, { node: 'n1', kind: 'kill' }]);
+  expect(other.fingerprint()).toBe(one.fingerprint());
+});
+
 it('lets a fast clock send more heartbeats', async () => {
   const run = await played('free-play', 2, [0, { kind: 'skew', node: 'n1', ms: 0, percent: 200 }]);
   const count = (node: string) => sent(run, 'heartbeat').filter(({ from }) => from === node).length;
