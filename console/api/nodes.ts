@@ -6,7 +6,7 @@ import { person } from './session.ts';
 /** All addresses of nodes end with a slash. */
 export const servingNode = new URL('..', document.baseURI).href;
 export const askedNode = signal(servingNode);
-export const knownNodes = signal<readonly string[]>([servingNode]);
+const knownNodes = signal<readonly string[]>([servingNode]);
 
 const probeMsMax = 1_500;
 let search: Promise<boolean> | undefined;
