@@ -25,8 +25,16 @@ const programWeightMax = 1_000;
 /** A longer text is not searched, and never matches. */
 export const searchedLengthMax = 65_536;
 
+/** The repetitions of a set share one test, which keeps its last answer. So a character is looked up once for each set. */
+interface SetTest {
+  readonly kind: 'set';
+  readonly node: SetNode;
+  code: number;
+  isAccepted: boolean;
+}
+
 type Instruction =
-  | SetNode
+  | SetTest
   | { readonly kind: 'look'; readonly program: Program; readonly negated: boolean }
   | { readonly kind: 'assertion'; readonly assertion: Assertion }
   /** Continue at all of these places. */
@@ -39,7 +47,7 @@ interface Program {
   readonly instructions: Instruction[];
   readonly isBackwards: boolean;
   /** Shared by all programs of a pattern. */
-  readonly total: { weight: number };
+  readonly total: { weight: number; readonly tests: Map<SetNode, SetTest> };
 }
 
 /**
@@ -47,7 +55,10 @@ interface Program {
  * @throws TercetError `bad_arg` when the pattern is malformed, too long or unsupported
  */
 export function compileRegex(pattern: string): (text: string) => boolean {
-  const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0 } });
+  const program = programOf(parseRegex(pattern), {
+    isBackwards: false,
+    total: { weight: 0, tests: new Map() },
+  });
   return (text) => text.length <= searchedLengthMax && search(program, text, () => true);
 }
 
@@ -60,7 +71,7 @@ function programOf(root: RegexNode, settings: Omit<Program, 'instructions'>): Pr
 
 /** Returns the place of the instruction. */
 function push(program: Program, instruction: Instruction): number {
-  program.total.weight += 1 + (instruction.kind === 'set' ? instruction.sets.length : 0);
+  program.total.weight += 1 + (instruction.kind === 'set' ? instruction.node.sets.length : 0);
   if (program.total.weight > programWeightMax) {
     throw badRequest('Bad argument for operator $regex: the pattern is too complex', 'bad_arg');
   }
@@ -70,6 +81,8 @@ function push(program: Program, instruction: Instruction): number {
 function emit(program: Program, node: RegexNode): void {
   switch (node.kind) {
     case 'set':
+      push(program, testOf(program, node));
+      return;
     case 'assertion':
       push(program, node);
       return;
@@ -87,6 +100,12 @@ function emit(program: Program, node: RegexNode): void {
     case 'repeat':
       emitRepeat(program, node);
   }
+}
+
+function testOf({ total: { tests } }: Program, node: SetNode): SetTest {
+  const test = tests.get(node) ?? { kind: 'set', node, code: -1, isAccepted: false };
+  tests.set(node, test);
+  return test;
 }
 
 function emitAlternatives(program: Program, parts: readonly RegexNode[]): void {
@@ -140,9 +159,9 @@ function search(
   isEnough: (index: number) => boolean,
 ): boolean {
   const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
-  let places: number[] = [];
+  let places = [0];
   for (let index = isBackwards ? text.length : 0; ; ) {
-    const waiting = enterAll(pass, [...places, 0], index);
+    const waiting = enterAll(pass, places, index);
     const isMatch = pass.reached[instructions.length - 1] === index;
     if (isMatch && isEnough(index)) return true;
     const code = isBackwards ? codePointBefore(text, index) : text.codePointAt(index);
@@ -193,10 +212,10 @@ function enterAll(
         if ((looks[place][index] === 1) !== instruction.negated) stack.push(place + 1);
         break;
       case 'fork':
-        stack.push(...instruction.to);
+        for (const next of instruction.to) stack.push(next);
         break;
       case 'option':
-        stack.push(place + 1, ...instruction.end);
+        stack.push(place + 1, instruction.end[0]!);
     }
   }
   return waiting;
@@ -227,21 +246,28 @@ function isWord(code: number | undefined): boolean {
   return code !== undefined && contains(wordCharacters, code);
 }
 
-/** The places behind those that accept a character. */
+/** The places behind those that accept a character, and the first place, because a match may begin anywhere. */
 function advanced(instructions: readonly Instruction[], waiting: readonly number[], code: number): number[] {
-  const places: number[] = [];
-  let forms: readonly number[] | undefined;
+  const places = [0];
   for (const place of waiting) {
-    const { ignoreCase, negated, sets } = instructions[place] as SetNode;
-    const isIn = sets.some((set) => {
-      // As in PCRE, the option `i` leaves properties alone.
-      if (!ignoreCase || set.property !== undefined) return contains(set, code);
-      forms ??= caseForms(code);
-      return forms.some((form) => contains(set, form));
-    });
-    if (isIn !== negated) places.push(place + 1);
+    const test = instructions[place] as SetTest;
+    if (test.code !== code) {
+      test.code = code;
+      test.isAccepted = accepts(test.node, code);
+    }
+    if (test.isAccepted) places.push(place + 1);
   }
   return places;
+}
+
+function accepts({ ignoreCase, negated, sets }: SetNode, code: number): boolean {
+  // As in PCRE, the option `i` leaves properties alone.
+  const isIn = sets.some((set) =>
+    !ignoreCase || set.property !== undefined
+      ? contains(set, code)
+      : caseForms(code).some((form) => contains(set, form)),
+  );
+  return isIn !== negated;
 }
 
 function contains({ negated, property, ranges }: CharacterSet, code: number): boolean {
@@ -250,7 +276,12 @@ function contains({ negated, property, ranges }: CharacterSet, code: number): bo
   return isIn !== negated;
 }
 
+/** Many sets ask for the forms of one character in a row. */
+let lastForms: readonly number[] = [];
+
 function caseForms(code: number): readonly number[] {
+  if (lastForms[0] === code) return lastForms;
   const character = String.fromCodePoint(code);
-  return [code, character.toLowerCase().codePointAt(0)!, character.toUpperCase().codePointAt(0)!];
+  lastForms = [code, character.toLowerCase().codePointAt(0)!, character.toUpperCase().codePointAt(0)!];
+  return lastForms;
 }
