@@ -18,9 +18,14 @@ interface Question {
 
 const localeDefault = 'en-US';
 /** Making a tool takes a hundred times as long as using it, so tools are kept. */
-const toolsMax = 1_000;
+const toolsMax = 500;
+/**
+ * V8 does not count the memory of a tool, so it would leave hundreds of megabytes of dropped ones uncollected. It does count a buffer
+ * of this size beside each tool. Nothing is written into the buffer.
+ */
+const weightBytes = 131_072;
 const settingsLengthMax = 2_000;
-const tools = new Map<string, Tool>();
+const tools = new Map<string, { readonly tool: Tool; readonly weight: Buffer }>();
 
 /** Takes and gives JSON. The answer has a `value`, or an `error` for the function that asked. */
 export function localize(question: string): string {
@@ -37,12 +42,12 @@ export function localize(question: string): string {
 function toolFor({ locales = [], options = {}, tool }: Omit<Question, 'method' | 'texts'>): Tool {
   const name = JSON.stringify([tool, locales, options]);
   const known = tools.get(name);
-  if (known !== undefined) return known;
+  if (known !== undefined) return known.tool;
   if (name.length > settingsLengthMax)
     throw new RangeError(`Languages and options have more than ${settingsLengthMax} characters.`);
   const made = makeTool(tool, [...Intl.getCanonicalLocales(locales), localeDefault], options);
   if (tools.size === toolsMax) tools.clear();
-  tools.set(name, made);
+  tools.set(name, { tool: made, weight: Buffer.allocUnsafeSlow(weightBytes) });
   return made;
 }
 
