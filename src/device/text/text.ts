@@ -37,6 +37,8 @@ import { hasTextOrNone, mergedText } from '../../document/merged-text.ts';
 import { type Clash, clashesOf } from '../../document/text-clashes.ts';
 import { differences } from '../../document/text-differences.ts';
 import { aroundPictures } from '../../document/text-pieces.ts';
+import { noteGuess } from '../../document/text-sources.ts';
+import { editsOfAll } from '../../document/text-states.ts';
 import { Restoring, Signing } from './signing.ts';
 
 export type { Change, Version };
@@ -173,6 +175,7 @@ export class SharedText {
     const text = openBody(body, digest128);
     const states = () => [openState(body) ?? emptyText()];
     const next = hasAllOf(text, former) ? text : followed(former, { text, states }, digest128);
+    noteGuess(next, editsOfAll([this.#stored.state, ...states().map((own) => snapshot(own))]), digest128);
     shortenLineEnds(next);
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
