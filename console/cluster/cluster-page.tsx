@@ -26,8 +26,10 @@ export function ClusterPage() {
     <>
       <div class="heading">
         <h1>{words().cluster}</h1>
-        <small>{words().seenFrom(now.asked.name, exactTime(clusterNow()))}</small>
-        {!failure.value && <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />}
+        <small class="cluster-seen">{words().seenFrom(now.asked.name, exactTime(clusterNow()))}</small>
+        {!failure.value && now.group.leader && (
+          <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />
+        )}
       </div>
       <p class={outcome ? 'note' : 'unseen'} role="status">
         {outcome}

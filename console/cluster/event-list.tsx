@@ -55,9 +55,8 @@ export function EventList() {
           return (
             <li key={event.id} class={isTrouble ? 'warn' : 'good'}>
               <time dateTime={event.at}>{exactTime(Date.parse(event.at))}</time>
-              <span>
-                {text} <small>{words().at([...nodes].sort().join(', '))}</small>
-              </span>
+              <span>{text}</span>
+              <small>{words().at([...nodes].sort().join(', '))}</small>
             </li>
           );
         })}

@@ -34,7 +34,10 @@ export function Headline() {
     <div class={`headline ${tone ?? ''}`}>
       {Icon && <Icon aria-hidden="true" />}
       <p aria-live="polite" aria-atomic="true">
-        <strong>{what}</strong> {effect} <WithCommands text={action} /> {failure.value && <WaysOut />}
+        <strong>{what}</strong> {effect}{' '}
+        <span>
+          <WithCommands text={action} /> {failure.value && <WaysOut />}
+        </span>
       </p>
     </div>
   );

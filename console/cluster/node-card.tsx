@@ -7,6 +7,7 @@ import type { ShownLink } from '../../src/overview/core/status-answers.ts';
 import { hasStatus } from '../api/requests.ts';
 import { epochClass, roleName, roleSymbol } from '../diagram/epochs.ts';
 import { shownBytes, shownCount } from '../parts/figures.ts';
+import { Activity } from './activity.tsx';
 import { ChangeButton, changesFor, type Wish } from './changes.tsx';
 import { shownSpan } from './times.ts';
 import { failure } from './watch.ts';
@@ -70,6 +71,7 @@ function Figures(props: NodeProps) {
   return (
     <div>
       <dl>
+        {props.node.health && <Activity node={props.node.name} />}
         {rowsOf(props).map(([label, value, isAlarming]) => (
           <div key={label}>
             <dt>{label}</dt>
@@ -98,7 +100,9 @@ function rowsOf({
   const rows: Row[] = [];
   if (cluster) rows.push([text.applied, shownCount(cluster.applied)]);
   else if (silentMs) rows.push([text.silentFor, shownSpan(silentMs), true]);
-  rows.push([text.lag, typeof entries === 'number' ? lag : '–', (lagMs ?? 0) > lagMsMax]);
+  // A new leader counts its whole log as missing on a member that has not answered it.
+  const isKnown = typeof entries === 'number' && (cluster !== undefined || entries < now.view.commit);
+  rows.push([text.lag, isKnown ? lag : '–', (lagMs ?? 0) > lagMsMax]);
   rows.push(...(cluster?.links ?? []).map(linkRow));
   if (health) rows.push([text.hints, shownCount(health.hints)]);
   if (cluster?.disk) rows.push([text.disk, text.noWrites, true]);

@@ -2,6 +2,7 @@
 
 import type { MessageKind, Trace, TraceEvent } from '../../src/traces/core/trace.ts';
 import type { Arrow, Band, Chart, Mark } from '../diagram/chart.ts';
+import { roleSymbol } from '../diagram/epochs.ts';
 import { words } from './words.ts';
 
 /** No node can have this name. */
@@ -17,21 +18,20 @@ export function chartOf({ events, nodes }: Trace): Chart {
   const answeredAt = events.find(({ kind }) => kind === 'answered')?.at ?? to;
   const first = events[0]?.node;
   const names = new Set([first, ...nodes.map(({ name }) => name), ...events.map((event) => event.to)]);
+  const leaders = events.filter(({ message }) => message?.kind === 'append').map(({ from }) => from);
+  const labelOf = (name: string) => (leaders.includes(name) ? `${roleSymbol('leader')} ${name}` : name);
   return {
     lanes: [
       { name: client, label: words().client, isPerson: true },
-      ...[...names].flatMap((name) => (name ? { name, label: name } : [])),
+      ...[...names].flatMap((name) => (name ? { name, label: labelOf(name) } : [])),
     ],
     arrows: drawn.filter((shape) => 'endsAt' in shape),
     marks: drawn.filter((shape) => 'lane' in shape),
     bands: [
       { lane: client, from: 0, to: answeredAt, kind: 'waits' },
-      ...nodes.flatMap(({ name: lane, recorded }): Band[] => {
-        if (recorded === 'nothing') return [{ lane, from: 0, to, kind: 'off', label: words().unrecorded }];
-        const append = events.find(({ message, node }) => node === lane && message?.kind === 'append');
-        const kind = append?.from === lane ? 'leads' : 'follows';
-        return append ? [{ lane, from: 0, to, kind, epoch: append.message?.epoch }] : [];
-      }),
+      ...nodes
+        .filter(({ recorded }) => recorded === 'nothing')
+        .map(({ name: lane }): Band => ({ lane, from: 0, to, kind: 'off', label: words().unrecorded })),
     ],
     from: 0,
     to,

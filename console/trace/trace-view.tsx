@@ -50,7 +50,7 @@ function Drawn({ trace }: { readonly trace: Trace }) {
       .join(', ');
   return (
     <>
-      <section class="card">
+      <section class="card trace-picture">
         <div class="heading">
           <p role="status">
             <strong>
@@ -108,7 +108,7 @@ function Steps({ answer, chart, chosen, onChoose }: StepsProps) {
           .map((step) => (
             <tr key={step.id} class={causes.includes(step) ? 'is-cause' : ''}>
               <td class="number">{exactMs(step.at)}</td>
-              <td>{'lane' in step ? step.lane : `${labelOf(step.from)} → ${labelOf(step.to)}`}</td>
+              <td>{'lane' in step ? labelOf(step.lane) : `${labelOf(step.from)} → ${labelOf(step.to)}`}</td>
               <td>
                 <button
                   type="button"

@@ -8,7 +8,7 @@ export const words = dictionary({
     database: 'Database',
     noDatabase: 'Create a database first.',
     waitFor: 'Wait for',
-    asSet: 'what the database asks',
+    asSet: 'as configured',
     acks: {
       async: 'the leader alone (async)',
       'semi-sync': 'some followers (semi-sync)',
@@ -62,7 +62,7 @@ export const words = dictionary({
     database: '데이터베이스',
     noDatabase: '먼저 데이터베이스를 만드세요.',
     waitFor: '기다릴 대상',
-    asSet: '데이터베이스 설정대로',
+    asSet: '설정대로',
     acks: { async: '리더만 (async)', 'semi-sync': '일부 팔로워 (semi-sync)', sync: '모든 투표 노드 (sync)' },
     replicas: (count) => `복제본 ${count}개 (w=${count})`,
     write: '쓰고 추적하기',

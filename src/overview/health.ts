@@ -47,22 +47,24 @@ function certificateOf({ tls }: Services, now: number): Health['certificate'] {
   return now >= tls.shown.renewFromMs ? 'ending' : 'valid';
 }
 
-function ofDatabases(services: Services): Pick<Health, 'databases' | 'needs' | 'open_conflicts'> {
+function ofDatabases(services: Services): Pick<Health, 'changes' | 'databases' | 'needs' | 'open_conflicts'> {
   const { databases } = services;
   const counts: Partial<Record<StrategyName, number>> = {};
   const needs = new Map<string, CountedNeed>();
   let conflicts = 0;
+  let changes = 0;
   for (const name of databases.names()) {
     const { strategy } = databases.replication(name);
     if (!name.startsWith('_')) counts[strategy] = (counts[strategy] ?? 0) + 1;
     conflicts += databases.get(name).openConflicts() ?? 0;
+    changes += databases.get(name).place;
     const need = needOf(services, name);
     if (need === undefined) continue;
     const key = JSON.stringify(need);
     const alike = needs.get(key) ?? { ...need, databases: 0, example: name };
     needs.set(key, { ...alike, databases: alike.databases + 1 });
   }
-  return { databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
+  return { changes, databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
 }
 
 function needOf({ databases, leaderless }: Services, name: string): Need | undefined {

@@ -97,7 +97,10 @@ const rules = {
   filling: where(({ cluster }) => cluster.filling),
   idle: where(({ cluster }) => cluster.kind === null && !cluster.disk),
   diskLow: where(({ health }) => health?.room && isLow(health.room)),
-  lagging: ({ view }) => some(view.nodes.filter(({ lag_ms }) => (lag_ms ?? 0) > lagMsMax)),
+  lagging: ({ answering, view }) => {
+    const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
+    return some(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > lagMsMax));
+  },
   copying: ({ answering, silent }) => {
     const away = silent.flatMap(({ name, region }) => [name, region]);
     const behind = answering.flatMap(({ cluster: { links = [] }, name }) =>
@@ -119,6 +122,8 @@ const rules = {
     return other ? { nodes: [], other } : undefined;
   },
   leftBehind: ({ view: { left_behind: nodes = [] } }) => nodes.length > 0 && { nodes },
+  fewVoters: ({ answering, group }) =>
+    group.electors.length < 3 && some(answering.filter(({ cluster }) => cluster.kind === 'learner')),
   versionsDiffer: differing(({ cluster }) => cluster.version),
 } satisfies Record<string, Rule>;
 
@@ -126,7 +131,7 @@ export type Cause = keyof typeof rules;
 export type Finding = Found & { readonly cause: Cause };
 
 /** These causes follow from any more urgent one about the same nodes. */
-const consequences: readonly Cause[] = ['minority', 'silent', 'filling', 'idle', 'lagging'];
+const consequences: readonly Cause[] = ['minority', 'regionSilent', 'silent', 'filling', 'idle', 'lagging'];
 
 /** Each of these says that no leader answers, so the first one is enough. */
 const vacancies: readonly Cause[] = ['onlyWitnesses', 'minority', 'notAppointed', 'leaderSilent', 'electing'];

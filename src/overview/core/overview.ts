@@ -42,6 +42,8 @@ export interface Health {
   readonly hints: number;
   readonly failing_replications: number;
   readonly open_conflicts: number;
+  /** The changes that all present databases have had here. */
+  readonly changes: number;
   /** The number of databases, without those of the system. */
   readonly databases: Readonly<Partial<Record<StrategyName, number>>>;
   readonly needs: readonly CountedNeed[];

@@ -135,6 +135,10 @@ export const korean: Sentences = {
       `클러스터가 ${nodes} 노드 없이 운영되고 있습니다.`,
       '노드를 다시 시작하거나, 돌아오지 않을 노드는 제거하세요.',
     ],
+    fewVoters: ({ nodes }) => [
+      `투표 노드가 하나도 멈추면 안 되는 상태이고, ${nodes} 노드에는 투표권이 없습니다.`,
+      '투표 노드가 셋이면 장애 하나를 견딥니다. `tercet node promote` 명령을 참고하세요.',
+    ],
     versionsDiffer: ({ other }) => [
       `노드마다 버전이 다릅니다(${other}).`,
       '한 노드씩 업그레이드를 마치세요.',

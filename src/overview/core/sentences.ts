@@ -13,7 +13,8 @@ export type Sentences = typeof english;
 
 const has = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'has' : 'have'}`;
 const is = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'is' : 'are'}`;
-const force = (node: string) => `\`tercet promote ${node} --force --dry-run\` says what going on may lose.`;
+const force = (node: string) =>
+  `\`tercet promote ${node} --force --dry-run\` says what the cluster may lose without them.`;
 const election = 'An election takes seconds. If it lasts, check the load and the network.';
 
 const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, action: string]>> = {
@@ -73,7 +74,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   regionSilent: ({ nodes, other, since }) => [
     `Region ${other} (${nodes}) has not answered since ${since}.`,
-    'Start its nodes, or check the network. Its latest writes arrive when it is back.',
+    `Start ${nodes}, or check the network. The region's latest writes arrive when it is back.`,
   ],
   silent: (named) => [
     `${has(named)} not answered since ${named.since}.`,
@@ -127,6 +128,10 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   leftBehind: (named) => [
     `The cluster went on without ${named.nodes}.`,
     `Start ${named.nodes} again, or remove nodes that never return.`,
+  ],
+  fewVoters: (named) => [
+    `The cluster needs each of its voters, and ${has(named)} no vote.`,
+    'Three voters survive a failure: see `tercet node promote`.',
   ],
   versionsDiffer: ({ other }) => [
     `The nodes run different releases (${other}).`,

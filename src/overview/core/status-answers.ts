@@ -72,7 +72,11 @@ interface ShownRegion {
   readonly term: number;
   readonly leader: string | null;
   readonly missing_votes?: string | null;
-  readonly nodes: readonly { readonly name: string; readonly kind?: string }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly kind?: string;
+    readonly lag_ms?: number | null;
+  }[];
 }
 
 export interface ShownSilence {

@@ -16,7 +16,7 @@ const names = ['n1', 'n2', 'n3'] as const;
 const members = names.map((name) => ({ name, url: null, kind: 'voter', lag_entries: 0, lag_ms: 0 }));
 const healthy: Health = {
   ...{ room: null, certificate: null, linked: [], needs: [], databases: {} },
-  ...{ damaged_values: 0, hints: 0, failing_replications: 0, open_conflicts: 0 },
+  ...{ damaged_values: 0, changes: 0, hints: 0, failing_replications: 0, open_conflicts: 0 },
 };
 
 function nodeOf(name: string, { health, silent, ...change }: Change): OverviewNode {
@@ -102,6 +102,12 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['choicesDiffer', 'warn', { n3: { leader_choice: 'appointed' } }, 'n2 elected, n3 appointed'],
   ['detour', 'warn', { n3: { topology: { name: 'star:soul', detour: 'no soul' } } }, 'no soul'],
   ['leftBehind', 'warn', { n1: { left_behind: ['n4'] } }, 'without n4'],
+  [
+    'fewVoters',
+    'warn',
+    { n1: { nodes: members.with(2, { ...members[2]!, kind: 'learner' }) }, n3: { kind: 'learner' } },
+    'n3 has no vote',
+  ],
   ['versionsDiffer', 'warn', { n3: { version: '2' } }, 'n2 1, n3 2'],
 ];
 
