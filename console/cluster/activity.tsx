@@ -1,7 +1,6 @@
 /** The changes that each node has stored per second, over the last minutes that the page has seen. */
 
 import { shownCount } from '../parts/figures.ts';
-import { clusterNow } from './times.ts';
 import { overview } from './watch.ts';
 import { words } from './words.ts';
 
@@ -12,17 +11,18 @@ const sampleMsMin = 900;
 const samples = new Map<string, readonly { readonly at: number; readonly changes: number }[]>();
 
 overview.subscribe((next) => {
-  const at = clusterNow();
   for (const { health, name } of next?.nodes ?? []) {
+    if (health === undefined) continue;
+    const at = Date.parse(health.counted_at);
     const kept = (samples.get(name) ?? []).filter((sample) => at - sample.at < shownMs);
-    if (health && at - (kept.at(-1)?.at ?? 0) >= sampleMsMin)
+    if (at - (kept.at(-1)?.at ?? 0) >= sampleMsMin)
       samples.set(name, [...kept, { at, changes: health.changes }]);
   }
 });
 
 export function Activity({ node }: { readonly node: string }) {
   const own = samples.get(node) ?? [];
-  const now = clusterNow();
+  const now = own.at(-1)?.at ?? 0;
   const rates = own.slice(1).map(({ at, changes }, before) => ({
     at,
     // The count falls when a database is deleted.

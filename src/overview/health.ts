@@ -6,6 +6,7 @@ import { within } from '../runtime/within.ts';
 import type { Services } from '../services/services.ts';
 import type { StrategyName } from '../strategies.ts';
 import type { CountedNeed, Health, Need } from './core/overview.ts';
+import { sparing } from './sparing.ts';
 
 const roomMsMax = 100;
 
@@ -17,6 +18,10 @@ interface HealthContext {
 
 export function healthReader({ clock, services, transport }: HealthContext): () => Promise<Health> {
   const { leaderless, node, replications } = services;
+  const counted = sparing({ clock, databases: services.databases }, () => ({
+    ...ofDatabases(services),
+    counted_at: new Date(clock.now()).toISOString(),
+  }));
   let room: Health['room'] = null;
   let measuring: Promise<void> | undefined;
   const measure = async () => {
@@ -36,7 +41,7 @@ export function healthReader({ clock, services, transport }: HealthContext): () 
       linked: node.peers.map(({ name }) => name).filter((name) => transport.linkState(name).kind === 'up'),
       hints: hints.reduce((sum, tally) => sum + tally.hints, 0),
       failing_replications: replications.figures?.().states.crashing ?? 0,
-      ...ofDatabases(services),
+      ...counted(),
     };
   };
 }

@@ -8,6 +8,7 @@ import { EventLog } from '../overview/event-log.ts';
 import { healthReader } from '../overview/health.ts';
 import { Lookout } from '../overview/lookout.ts';
 import { Reports } from '../overview/reports.ts';
+import { sparing } from '../overview/sparing.ts';
 import { systemClock as clock } from '../runtime/system-clock.ts';
 import { systemRandom as random } from '../runtime/system-random.ts';
 import type { ClusterServices, Services } from '../services/services.ts';
@@ -19,11 +20,10 @@ export interface WatchedServices extends Services {
   readonly region: Region;
 }
 
-export function watch(
-  services: WatchedServices,
-  { inbox, peerHeaders, transport, trust }: Network,
-): Watching {
-  const { cluster, node, region } = services;
+export function watch(parts: WatchedServices, { inbox, peerHeaders, transport, trust }: Network): Watching {
+  const { cluster, databases, node, region, replications } = parts;
+  const figures = replications.figures && sparing({ clock, databases }, replications.figures);
+  const services = { ...parts, replications: { ...replications, ...(figures && { figures }) } };
   const events = new EventLog({ self: node.name, clock, random });
   const { look, lookClosely } = new Lookout({ ...services, events, transport });
   cluster.onLeaderChange(look);

@@ -131,7 +131,16 @@ export type Cause = keyof typeof rules;
 export type Finding = Found & { readonly cause: Cause };
 
 /** These causes follow from any more urgent one about the same nodes. */
-const consequences: readonly Cause[] = ['minority', 'regionSilent', 'silent', 'filling', 'idle', 'lagging'];
+const consequences: readonly Cause[] = [
+  'minority',
+  'cut',
+  'regionSilent',
+  'diskLow',
+  'silent',
+  'filling',
+  'idle',
+  'lagging',
+];
 
 /** Each of these says that no leader answers, so the first one is enough. */
 const vacancies: readonly Cause[] = ['onlyWitnesses', 'minority', 'notAppointed', 'leaderSilent', 'electing'];

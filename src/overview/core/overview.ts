@@ -41,6 +41,8 @@ export interface Health {
   readonly linked: readonly string[];
   readonly hints: number;
   readonly failing_replications: number;
+  /** The time of the figures below. A node with thousands of databases counts them only every few seconds. */
+  readonly counted_at: string;
   readonly open_conflicts: number;
   /** The changes that all present databases have had here. */
   readonly changes: number;

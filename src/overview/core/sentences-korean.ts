@@ -87,7 +87,7 @@ export const korean: Sentences = {
     ],
     damaged: ({ nodes }) => [
       `${nodes} 노드의 디스크에서 데이터가 손상되었습니다.`,
-      '다른 복제본이 몇 초 안에 복구합니다. 계속되면 로그에 나온 문서를 백업에서 복원하세요.',
+      '다른 복제본이 있으면 몇 초 안에 복구합니다. 계속되면 로그에 나온 문서를 백업에서 복원하세요.',
     ],
     certificateExpired: ({ nodes }) => [`${nodes} 노드의 인증서가 만료되어 새 연결이 실패합니다.`, renew],
     ownerRemoved: ({ nodes }) => [

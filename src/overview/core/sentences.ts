@@ -87,7 +87,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   damaged: ({ nodes }) => [
     `The disk damaged data on ${nodes}.`,
-    'Other replicas repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
+    'Other replicas, if there are any, repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
   ],
   certificateExpired: ({ nodes }) => [
     `The certificate has expired on ${nodes}, so new connections fail.`,

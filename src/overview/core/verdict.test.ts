@@ -15,7 +15,7 @@ type Changes = Readonly<Partial<Record<'n1' | 'n2' | 'n3' | 'all', Change>>>;
 const names = ['n1', 'n2', 'n3'] as const;
 const members = names.map((name) => ({ name, url: null, kind: 'voter', lag_entries: 0, lag_ms: 0 }));
 const healthy: Health = {
-  ...{ room: null, certificate: null, linked: [], needs: [], databases: {} },
+  ...{ counted_at: '', room: null, certificate: null, linked: [], needs: [], databases: {} },
   ...{ damaged_values: 0, changes: 0, hints: 0, failing_replications: 0, open_conflicts: 0 },
 };
 
