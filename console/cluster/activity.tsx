@@ -1,5 +1,6 @@
 /** The changes that each node has stored per second, over the last minutes that the page has seen. */
 
+import { signal } from '@preact/signals';
 import { shownCount } from '../parts/figures.ts';
 import { overview } from './watch.ts';
 import { words } from './words.ts';
@@ -8,20 +9,21 @@ const shownMs = 180_000;
 /** An event brings an overview early. A rate over such a short time would jump. */
 const sampleMsMin = 900;
 
-const samples = new Map<string, readonly { readonly at: number; readonly changes: number }[]>();
+const samples = signal(new Map<string, readonly { readonly at: number; readonly changes: number }[]>());
 
 overview.subscribe((next) => {
+  const all = new Map(samples.peek());
   for (const { health, name } of next?.nodes ?? []) {
     if (health === undefined) continue;
     const at = Date.parse(health.counted_at);
-    const kept = (samples.get(name) ?? []).filter((sample) => at - sample.at < shownMs);
-    if (at - (kept.at(-1)?.at ?? 0) >= sampleMsMin)
-      samples.set(name, [...kept, { at, changes: health.changes }]);
+    const kept = (all.get(name) ?? []).filter((sample) => at - sample.at < shownMs);
+    if (at - (kept.at(-1)?.at ?? 0) >= sampleMsMin) all.set(name, [...kept, { at, changes: health.changes }]);
   }
+  samples.value = all;
 });
 
 export function Activity({ node }: { readonly node: string }) {
-  const own = samples.get(node) ?? [];
+  const own = samples.value.get(node) ?? [];
   const now = own.at(-1)?.at ?? 0;
   const rates = own.slice(1).map(({ at, changes }, before) => ({
     at,

@@ -51,11 +51,13 @@ function EpochLine({ label, epochs, leader }: EpochLineProps) {
         <ol>
           {shown.map((epoch, at) => (
             <Fragment key={epoch.term}>
-              {at > 0 && Boolean(epoch.vacancyMs) && <Vacancy length={shownSpan(epoch.vacancyMs!)} />}
+              {at > 0 && Boolean(epoch.vacancyMs) && (
+                <Vacancy label={words().election} length={shownSpan(epoch.vacancyMs!)} />
+              )}
               <Rule epoch={epoch} end={endOf(shown[at + 1])} />
             </Fragment>
           ))}
-          {leader === undefined && <Vacancy length={words().now} />}
+          {leader === undefined && <Vacancy label={words().noLeader} length={words().now} />}
         </ol>
       </section>
     </div>
@@ -85,10 +87,10 @@ function Rule({
   );
 }
 
-function Vacancy({ length }: { readonly length: string }) {
+function Vacancy({ label, length }: { readonly label: string; readonly length: string }) {
   return (
     <li class="is-vacant">
-      <p>{words().noLeader}</p>
+      <p>{label}</p>
       <small>{length}</small>
     </li>
   );

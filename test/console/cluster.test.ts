@@ -40,6 +40,8 @@ test('the mouse adds a node, gives it a vote, and removes it after a dry run', a
   const joining = harness.startNode({ name: 'n4', flags: ['--join', nodes[0]!.url] });
   const page = await visit(browser, nodes[0]!.url);
   await says(page, 'All is well: 3 nodes answer');
+  await fetch(`${nodes[0]!.url}/notes/first`, { method: 'PUT', body: '{}' });
+  await page.locator('.cluster-activity', { hasText: /\d/ }).first().waitFor();
   await inspect(page, 'cluster/well');
   const dialog = page.getByRole('dialog');
   await button(page, 'Add a node').click();

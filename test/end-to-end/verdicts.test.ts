@@ -4,7 +4,7 @@
  */
 
 import { rm } from 'node:fs/promises';
-import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, expect, onTestFinished, type TestFunction, test } from 'vitest';
 import type { Overview } from '../../src/overview/core/overview.ts';
 import { english } from '../../src/overview/core/sentences.ts';
 import { type Verdict, verdictOf } from '../../src/overview/core/verdict.ts';
@@ -18,7 +18,7 @@ const harness = openHarness();
 afterEach(() => harness.close());
 
 const isAll = process.env.TERCET_FAULTS === 'all';
-const slow = test.runIf(isAll);
+const slow = (name: string, run: TestFunction) => isAll && test(name, run);
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 type Three = readonly [TestNode, TestNode, TestNode];
 
