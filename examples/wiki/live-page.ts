@@ -67,6 +67,10 @@ async function connect(node: string, id: string, { text, flush }: OpenText<Page>
   const answer = await tercet.request(`/wiki/_collaborate/${room}`, { method: 'POST' });
   const { token, reason } = await answer.json();
   if (!answer.ok) throw new Error(reason);
+  // A presence counts only when it is newer than the last one. After a lost connection people would stay unseen for 15 seconds.
+  for (const client of awareness.meta.keys())
+    if (client !== awareness.clientID) awareness.meta.delete(client);
+  awareness.setLocalState(awareness.getLocalState());
   const url = `${node.replace(/^http/, 'ws')}/wiki/_collaborate`;
   return new WebsocketProvider(url, room, text.doc, { awareness, params: { token }, disableBc: true });
 }
