@@ -3,7 +3,7 @@
 import { effect } from '@preact/signals';
 import { Cloud, CloudOff, type LucideIcon, RefreshCw, Settings } from 'lucide-preact';
 import { type ComponentChildren, type ComponentType, render } from 'preact';
-import { useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { SyncState } from 'tercet/device';
 import { Account, SignInDialog } from './account.tsx';
 import type { Collection } from './collection.ts';
@@ -40,6 +40,8 @@ const words = dictionary({
   },
 });
 
+/** "Synced" waits this long, or it would flicker between the saves of a person who types. */
+const calmMs = 600;
 const worstFirst = ['full', 'signed-out', 'denied', 'offline', 'connecting', 'syncing'] as const;
 
 interface FrameProps<T extends object> {
@@ -111,7 +113,14 @@ export function Frame<T extends object>(props: FrameProps<T>) {
   );
 }
 
-function Status({ state, unsent }: { state: SyncState; unsent: number }) {
+function Status({ state: present, unsent }: { state: SyncState; unsent: number }) {
+  const [isCalm, setCalm] = useState(true);
+  useLayoutEffect(() => {
+    if (present === 'syncing') setCalm(false);
+    const timer = setTimeout(setCalm, calmMs, present !== 'syncing');
+    return () => clearTimeout(timer);
+  }, [present]);
+  const state = present === 'synced' && !isCalm ? 'syncing' : present;
   if (state === 'connecting' || state === 'syncing' || state === 'synced') {
     const Icon = state === 'synced' ? Cloud : RefreshCw;
     return (

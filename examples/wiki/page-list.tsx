@@ -9,7 +9,7 @@ import { latestEdit, withEdit } from '../shared/person.ts';
 import { matcher, SearchField } from '../shared/search.tsx';
 import { trashNote } from '../shared/text/trash.ts';
 import { NameDialog } from './name-dialog.tsx';
-import { addressOf, freeId, nameOf, type Page, pages, wiki } from './pages.ts';
+import { addressOf, freeId, homeId, nameOf, type Page, pages, wiki } from './pages.ts';
 import { words } from './words.ts';
 
 const lists = ['all', 'recent', 'trash'] as const;
@@ -26,9 +26,7 @@ export function PageList({ openId }: { openId: string | undefined }) {
   const mayAdd = usePermission(wiki, { _id: freeId(words().add), text: '' }) === undefined;
   const matches = matcher(search.value);
   const rankOf = (page: Stored<Page>) =>
-    list === 'all'
-      ? Number(nameOf(page) === words().home)
-      : Date.parse(latestEdit(page.edited)?.at ?? '') || 0;
+    list === 'all' ? Number(page._id === homeId.value) : Date.parse(latestEdit(page.edited)?.at ?? '') || 0;
   const found = pages.value
     .filter(
       (page) =>

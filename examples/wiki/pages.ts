@@ -8,6 +8,7 @@ import { openCollection, type Stored } from '../shared/collection.ts';
 import { type OpenText, openText } from '../shared/text/open-text.ts';
 import type { Trashable } from '../shared/text/trash.ts';
 import { linksIn, withLinksRenamed } from './markdown.ts';
+import { words } from './words.ts';
 
 export interface Page extends Trashable {
   /** Absent while the id has the name. */
@@ -24,7 +25,10 @@ export const wiki = openCollection<Page>('wiki', { resolver: 'text', attachments
 
 export const pages = computed(() =>
   wiki.documents.value
-    .filter(({ _id }) => _id.startsWith(prefix))
+    .filter(
+      ({ _id, text = '', name = '' }) =>
+        _id.startsWith(prefix) && typeof text === 'string' && typeof name === 'string',
+    )
     .sort((one, other) => nameOf(one).localeCompare(nameOf(other))),
 );
 
@@ -37,6 +41,9 @@ const byAddress = computed(() => {
     ...all.map((page) => [page._id, page] as const),
   ]);
 });
+
+/** People with different languages share the first page, unless each language has its own. */
+export const homeId = computed(() => idAt([words().home, 'Home', '대문'].find(findPage) ?? words().home));
 
 export function nameOf({ _id, name }: Page & { readonly _id: string }): string {
   return (name ?? _id.slice(prefix.length).replace(/~+$/, '')).normalize();

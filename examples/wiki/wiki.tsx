@@ -11,11 +11,11 @@ import type { Shown } from '../shared/shown.ts';
 import { trashNote } from '../shared/text/trash.ts';
 import { OpenPage } from './open-page.tsx';
 import { PageList } from './page-list.tsx';
-import { idAt, listAddress, nameOf, type Page, wiki } from './pages.ts';
+import { homeId, idAt, listAddress, nameOf, type Page, wiki } from './pages.ts';
 import { words } from './words.ts';
 
 const openId = computed(() =>
-  wiki.isLoaded.value && address.value !== listAddress ? idAt(address.value || words().home) : undefined,
+  wiki.isLoaded.value && address.value !== listAddress ? idAt(address.value || homeId.value) : undefined,
 );
 
 function shown(): Shown<Page> {

@@ -53,7 +53,7 @@ function surround(view: EditorView, before: string, after = before): true {
 /** @returns whether there are any */
 function addImages(view: EditorView, files: FileList | null | undefined): boolean {
   for (const file of files ?? [])
-    void storeImage(file).then((image) => view.dispatch(view.state.replaceSelection(`\n${image}\n`)));
+    void storeImage(file).then((image) => view.dispatch(view.state.replaceSelection(`\n\n${image}\n\n`)));
   return Boolean(files?.length);
 }
 

@@ -46,6 +46,14 @@ test('two people change a memo of release 0.3 offline: words merge, and settling
   for (const page of both) await expect.poll(() => onScreen(page)).toBe(text);
   await expect.poll(() => stored('dinner')).toMatchObject({ text, colour: 'green', pinned: true });
   await expect.poll(() => stored('dinner')).not.toHaveProperty('_conflicts');
+
+  await setAllOffline(both, true);
+  await Promise.all([typeAt(anna, 'End', ' today'), typeAt(ben, 'End', ' tomorrow')]);
+  await setAllOffline(both, false);
+  const quoted = async () => (await ben.locator('q').allInnerTexts()).sort();
+  await expect.poll(quoted).toEqual(['milk + cheese today', 'milk + cheese tomorrow']);
+  await press(anna, 'I have checked it');
+  await expect.poll(quoted).toEqual([]);
 }, 60_000);
 
 test('the cursor stays at its word, and a Korean syllable stays whole, while another person types', async () => {
@@ -81,7 +89,6 @@ test('a checklist is ticked in another tab offline, and comes back from an earli
   const tab = await stage.visit('memo', { context: page.context() });
   await setOffline(page, true);
   await press(page, '새 메모');
-  await editorOf(page).waitFor();
   await page.keyboard.type('장보기\n');
   await press(page, '체크리스트');
   await page.keyboard.type('우유\n달걀 한 판\n두부\n\n#집안일');

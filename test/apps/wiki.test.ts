@@ -19,7 +19,7 @@ test('links follow a renamed page, and so do the words and the image that anothe
   await store({ Home: 'See [[Trip]], [[Trip|the plan]] and `[[Trip]]`.', Trip: '## 일정\r\n- 성산 일출봉' });
   const [anna, mina] = await Promise.all([
     stage.visit('wiki', { name: 'Anna' }),
-    stage.visit('wiki', { name: '민아', node: 'n2', at: 'Home', locale: 'ko-KR', viewport: phone }),
+    stage.visit('wiki', { name: '민아', node: 'n2', locale: 'ko-KR', viewport: phone }),
   ]);
   await linkIn(mina, 'Trip').waitFor();
   await setOffline(mina, true);

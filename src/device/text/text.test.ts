@@ -1,6 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Conflict } from '../../client/shapes.ts';
+import { addVersion } from '../../document/live-history.ts';
+import { copyOf, emptyText, storedText } from '../../document/live-text.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
 function open(name: string, value?: TextMembers) {
@@ -42,6 +44,16 @@ it('follows a writer of plain text without doubling a word', () => {
     ann.draft.change({ text });
     expect(ann.shared.toString()).toBe(text);
   }
+});
+
+it('goes on with a history that a node has written', () => {
+  const editor = emptyText();
+  editor.getText('text').insert(0, 'tea');
+  const node = copyOf(editor);
+  addVersion(node, { by: [], timeMs: 5, nameOf: () => 'Eve' });
+  const ann = open('Ann', storedText(node));
+  ann.replace('green tea');
+  expect(ann.versions()).toEqual([{ by: ['Eve'], timeMs: 5 }, { by: ['Ann'] }]);
 });
 
 it('names each of two people who deleted neighbouring words', () => {
