@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { inspect } from './inspect.ts';
 import { openStage, setOffline, signIn } from './stage.ts';
-import { editorOf, press, typeAt } from './typing.ts';
+import { editorOf, press, typeAt, untilSaved } from './typing.ts';
 
 const stage = openStage({ users: ['anna', 'ben'] });
 const everythingIn = async (database: string) =>
@@ -62,6 +62,8 @@ test.each([
       validate_doc_update: "function () { throw { forbidden: 'Only parents write here.' }; }",
     });
     await typeAt(page, 'End', ' or ten');
+    // An open draft keeps showing a save that is refused later, so all of it has to be refused before the reload.
+    await untilSaved(page, 'or ten');
     await setOffline(page, false);
     await page.getByRole('alert').getByText('not accepted: Only parents write here.').waitFor();
     await page.reload();

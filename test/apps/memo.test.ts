@@ -2,7 +2,7 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { inspect } from './inspect.ts';
 import { openStage, phone, setOffline } from './stage.ts';
-import { editorOf, onScreen, press, typeAt } from './typing.ts';
+import { editorOf, onScreen, press, typeAt, untilSaved } from './typing.ts';
 
 const stage = openStage();
 const notes = () => stage.admin.database('notes');
@@ -49,6 +49,8 @@ test('two people change a memo of release 0.3 offline: words merge, and settling
 
   await setAllOffline(both, true);
   await Promise.all([typeAt(anna, 'End', ' today'), typeAt(ben, 'End', ' tomorrow')]);
+  // A save after the network is back would be a second merge, with a note of its own.
+  await Promise.all([untilSaved(anna, 'today'), untilSaved(ben, 'tomorrow')]);
   await setAllOffline(both, false);
   const quoted = async () => (await ben.locator('q').allInnerTexts()).sort();
   await expect.poll(quoted).toEqual(['milk + cheese today', 'milk + cheese tomorrow']);

@@ -23,3 +23,9 @@ export async function typeAt(page: Page, place: 'Home' | 'End', text: string, de
   await editorOf(page).press(`Control+${place}`);
   await page.keyboard.type(text, { delay });
 }
+
+/** Waits until the replica has these words: the search finds only saved ones. */
+export async function untilSaved(page: Page, words: string): Promise<void> {
+  await page.getByRole('searchbox').fill(words);
+  await page.getByRole('navigation').getByRole('link', { name: words }).waitFor();
+}
