@@ -13,6 +13,10 @@ const stage = openStage({ users: ['anna', 'ben'] });
 const keyMs = 15;
 const quotaSize = 4_000_000;
 
+/** Closing a tab can take longer than the time between two saves. Without timers, the last words are unsaved for certain. */
+const stopTimers =
+  'for (let id = setTimeout(() => {}); id > 0; id--) clearTimeout(id); setTimeout = () => 1; 0';
+
 /** Stores ever smaller pieces beside the app's data, until the browser takes no more. */
 const fillQuota = `(async () => {
   const opening = indexedDB.open('ballast');
@@ -70,6 +74,7 @@ describe.each([
 
     await type(' The network');
     await Promise.all([type(' goes away.'), setOffline(anna, true)]);
+    await anna.evaluate(stopTimers);
     await type(' The tab is clos');
     await anna.close();
     anna = await edit({ context });
