@@ -254,6 +254,9 @@ describe.each(strategyNames)('a %s database of three nodes', (strategy) => {
     const everything = `everything-${strategy}`;
     await create(everything, strategy, urls);
     await fillWithEverything(`${first}/${everything}`);
+    // Two other replicas can acknowledge a leaderless write before the asked node lists it. That node stores its writes in order.
+    const lastWritten = `/${everything}/_all_docs?key="attached"&include_docs=true`;
+    await expect.poll(async () => (await ok(first, 'GET', lastWritten)).rows[0]?.doc.edited).toBe(true);
     const content = await contentOf(`${first}/${everything}`);
     expect(content.conflicted).toHaveLength(3);
     for (const url of urls) {
