@@ -310,11 +310,13 @@ export class DatabaseClient<Body extends object> {
     return this.#target.calls.mayShare && Object.keys(options).length === 0;
   }
 
-  async #writeOne(asking: Asking, document: { readonly _id?: Id }, options: WriteOptions): Promise<Written> {
-    if (!this.#mayShare(options)) return this.#write({ ...asking, body: document }, options);
+  async #writeOne(asking: Asking, document: Partial<Stored>, options: WriteOptions): Promise<Written> {
+    // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
+    if (!this.#mayShare(options) || !isPlain(document) || document._rev !== undefined)
+      return this.#write({ ...asking, body: document }, options);
     const { calls, database, together } = this.#target;
     const body = calls.stringify(document);
-    const { left, mayHaveArrived, response, row } = await together.write(database, document?._id, body);
+    const { left, mayHaveArrived, response, row } = await together.write(database, document._id, body);
     if (!row?.rev) return this.#write({ ...asking, body, mayHaveArrived }, left ?? options);
     if (calls.options.strict) requireQuorum(row, response!);
     return row as Written;
@@ -361,10 +363,14 @@ function isLinearizable({ headers }: Response): boolean {
   return /^linearizable/.test(headers.get('tercet-consistency') ?? '');
 }
 
+/** Whether the JSON of a document has its `_id`. A getter of a class, or `toJSON`, may leave it out. */
+function isPlain(document: object): boolean {
+  return document?.constructor === Object && !('toJSON' in document);
+}
+
 /** With a key of the program the node chooses the id, so that a repeated call gets the same one. */
 function named(document: object, { idempotencyKey }: WriteOptions): object {
-  const isPlain = document?.constructor === Object;
-  if (!isPlain || idempotencyKey !== undefined || (document as Partial<Stored>)._id !== undefined)
+  if (!isPlain(document) || idempotencyKey !== undefined || (document as Partial<Stored>)._id !== undefined)
     return document;
   return { ...document, _id: ascendingId() };
 }

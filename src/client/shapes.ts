@@ -26,7 +26,7 @@ export interface ClientOptions {
    * leaderless write that reaches too few replicas throws. Default false.
    */
   readonly strict?: boolean;
-  /** False: each call is a request of its own. By default, calls of `put`, `add` and `get` of one moment may share one. */
+  /** False: each call is a request of its own. By default, reads and new documents of one moment may share one. */
   readonly together?: boolean;
   /** The deadline of calls that name none. Default 30,000, and a second more for each 16 KB that a call sends. */
   readonly deadlineMs?: number;

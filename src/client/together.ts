@@ -1,5 +1,5 @@
 /**
- * Sends plain `put`, `add` and `get` calls of one moment in one request. A request costs both sides many times as much as a row in it.
+ * Sends the new documents of one moment in one request, and so the plain `get` calls. A request costs both sides many times as much as a row in it.
  *
  * 1. No call waits for a later one, and a call that comes alone goes alone.
  * 2. A call that the shared request did not settle is sent again alone, so its error is the one that it would have had anyway.
@@ -80,9 +80,10 @@ export class Together {
       });
       return { row: answer.rows ?? answer, response, left: left(), mayHaveArrived: asking.mayHaveArrived };
     } catch (error) {
-      // One bad document refuses the whole request, and so may a proxy.
-      if (error instanceof RequestError && error.status <= 500 && !asking.mayHaveArrived)
-        return { left: left() };
+      const { mayHaveArrived } = asking;
+      // One bad document refuses the whole request, and so may a proxy. A 400 was the answer to earlier attempts, too.
+      if (error instanceof RequestError && (mayHaveArrived ? error.status === 400 : error.status <= 500))
+        return { left: left(), mayHaveArrived };
       throw error;
     }
   }

@@ -1,8 +1,9 @@
 /** Calls of one moment share a request, and each still ends as it would alone. */
 
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type ClientOptions, ConflictError, connect, type Settings } from '../../src/client/client.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { openTestCluster } from '../../src/testing.ts';
 import { upTo } from './scene.ts';
 
 let node: TercetNode;
@@ -73,6 +74,41 @@ it('does not say that a multi-leader write did not happen after a lost answer', 
   line.answersToLose = 1;
   const found = await outcomes([notes.put({ _id: 'a' }), notes.put({ _id: 'taken', n: 2 })]);
   expect(found).toMatchObject([{ id: 'a' }, { status: 409, writeOutcome: 'unknown' }]);
+});
+
+it('fails only the bad document, also after a lost answer', async () => {
+  const { line, notes } = await opened({});
+  line.answersToLose = 1;
+  const found = await outcomes([notes.put({ _id: 'a' }), notes.put({ _id: 'b', _bad: 1 })]);
+  expect(found).toMatchObject([{ id: 'a' }, { status: 400 }]);
+});
+
+it('stores documents under their ids although their JSON has none', async () => {
+  const { notes } = await opened({});
+  class Note {
+    get _id() {
+      return 'a';
+    }
+  }
+  const documents = [new Note(), { _id: 'b', toJSON: () => ({}) }, { _id: 'c' }];
+  const written = await Promise.all(documents.map((document) => notes.put(document)));
+  expect(written.map(({ id }) => id)).toEqual(['a', 'b', 'c']);
+});
+
+it('writes a document beside an edit of a revision that only an absent node can have', async () => {
+  const cluster = await openTestCluster({ nodes: 2, logLevel: 'silent' });
+  onTestFinished(cluster.close);
+  const tercet = connect(cluster.urls[0]!);
+  await tercet.createDatabase('notes', { strategy: 'multi-leader' });
+  const notes = tercet.database('notes');
+  await notes.put({ _id: 'first' });
+  await cluster.nodes[1]!.close();
+  const base = `1-${'a'.repeat(32)}`;
+  const editing = notes.put({ _id: 'edited', _rev: base });
+  expect(await notes.put({ _id: 'second' })).toMatchObject({ id: 'second' });
+  const body = JSON.stringify({ _rev: base });
+  await cluster.nodes[0]!.fetch('/notes/edited?new_edits=false', { method: 'PUT', body });
+  expect((await editing).rev).toMatch(/^2-/);
 });
 
 it.each([
