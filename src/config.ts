@@ -56,8 +56,8 @@ export const limits = {
   indexFieldsMax: 32,
   revisionsLimitDefault: 1_000,
   revisionsLimitMax: 1_000_000,
-  /** A write takes time for each revision of its document. A longer history would hold up a leader until it is deposed. */
-  clusterRevisionsLimitMax: 50_000,
+  /** A write takes time for each revision of its document. A much longer history would hold up a leader until it is deposed. */
+  clusterRevisionsMax: 50_000,
   changesHeartbeatMsDefault: 60_000,
   changesTimeoutMsDefault: 60_000,
 } as const;

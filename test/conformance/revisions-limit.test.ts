@@ -16,9 +16,9 @@ beforeAll(async () => {
 }, 30_000);
 afterAll(() => cluster.close());
 
-async function setLimit(wanted: number, set = wanted) {
+async function setLimit(wanted: number) {
   const answer = await ok(cluster.urls[0]!, 'PUT', '/notes/_revs_limit', wanted);
-  for (const url of cluster.urls) await expect.poll(() => ok(url, 'GET', '/notes/_revs_limit')).toBe(set);
+  for (const url of cluster.urls) await expect.poll(() => ok(url, 'GET', '/notes/_revs_limit')).toBe(wanted);
   return answer;
 }
 
@@ -36,11 +36,11 @@ test.each([5, 1_500])('all nodes of a region keep %i revisions, as `_revs_limit`
       .toBe(limit);
 });
 
-test('a cluster sets no higher `_revs_limit` than it can keep, and says so', async () => {
-  const most = limits.clusterRevisionsLimitMax;
+test('a cluster sets any `_revs_limit` as it was sent, and warns of one that allows too long histories', async () => {
+  const most = limits.clusterRevisionsMax;
   expect(await setLimit(most)).toEqual({ ok: true });
-  expect(await setLimit(most + 1, most)).toEqual({
+  expect(await setLimit(most + 1)).toEqual({
     ok: true,
-    reason: expect.stringContaining(`set to ${most}`),
+    reason: expect.stringContaining(`more than ${most} revisions`),
   });
 });

@@ -211,8 +211,8 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
 
   test('the highest limit of revisions is set, and keeps a long history', async () => {
     const database = await newDatabase(strategy);
-    const start = limits.clusterRevisionsLimitMax;
-    await ask('PUT', `${database}/_revs_limit`, start);
+    const start = limits.clusterRevisionsMax;
+    await ask('PUT', `${database}/_revs_limit`, limits.revisionsLimitMax);
     const ids = Array.from({ length: start }, (_, at) => at.toString(16).padStart(32, '0'));
     await ask('POST', `${database}/_bulk_docs`, {
       new_edits: false,
@@ -227,7 +227,7 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
         })
         .toBe(rev);
       expect((await ask('GET', `${database}/old?revs=true`, undefined, { node }))._revisions.ids.length).toBe(
-        start,
+        start + 1,
       );
     }
   });

@@ -56,13 +56,12 @@ export function showRevisionsLimit(exchange: Exchange, database: Database): void
 }
 
 export async function setRevisionsLimit(exchange: Exchange, database: Database): Promise<void> {
-  const wanted = asLimit(await readJson(exchange), limits.revisionsLimitMax);
-  const isAlone = (exchange.services.cluster?.status().members.length ?? 1) === 1;
-  const limit = isAlone ? wanted : Math.min(wanted, limits.clusterRevisionsLimitMax);
+  const limit = asLimit(await readJson(exchange), limits.revisionsLimitMax);
   await database.setRevisionsLimit(limit);
-  if (limit === wanted) return sendJson(exchange, 200, { ok: true });
-  // The request is not refused, because programs and backups that were made for a single node have to work in a cluster.
-  const reason = `The limit is set to ${limit}, the highest one in a cluster of several nodes.`;
+  const isAlone = (exchange.services.cluster?.status().members.length ?? 1) === 1;
+  if (isAlone || limit <= limits.clusterRevisionsMax) return sendJson(exchange, 200, { ok: true });
+  // The setting is neither refused nor lowered: it harms only where a history really grows so long.
+  const reason = `The limit is set. A document with more than ${limits.clusterRevisionsMax} revisions is slow to write, and can cost the cluster its leader.`;
   sendJson(exchange, 200, { ok: true, reason });
 }
 
