@@ -1,7 +1,7 @@
 /**
  * Sends the new documents of one moment in one request, and so the plain `get` calls. A request costs both sides many times as much as a row in it.
  *
- * 1. No call waits for a later one, and a call that comes alone goes alone.
+ * 1. No call waits for a timer or for another call's answer, and a call that comes alone goes alone.
  * 2. A call that the shared request did not settle is sent again alone, so its error is the one that it would have had anyway.
  * 3. A write that may have arrived is not sent again after a failure of the whole request.
  */
@@ -14,6 +14,12 @@ import type { Call, Written } from './shapes.ts';
 const rowsMax = 32;
 /** Other calls must not wait for a larger document. */
 const rowLengthMax = 16_384;
+
+/**
+ * In Node a moment lasts until the answers that have arrived are read. Loops that got their answers one by one then join, where a
+ * shorter moment would keep them apart for ever. Pages have no such hook. It is taken early, because fake timers replace it.
+ */
+const atEndOfMoment = (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate ?? queueMicrotask;
 
 /** The share of one call in an answer. Without `row`, the call has to go alone. */
 interface Share<Row> {
@@ -62,7 +68,7 @@ export class Together {
 
   #begin(key: string, asking: Asking, list: string): Group {
     const texts: string[] = [];
-    const answer = Promise.resolve().then(() => {
+    const answer = new Promise<void>((end) => atEndOfMoment(end)).then(() => {
       this.#open.delete(key);
       return texts.length > 1 ? this.#send({ ...asking, body: `{"${list}":[${texts}]}` }) : {};
     });

@@ -62,6 +62,13 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)('in a %s
   });
 });
 
+it('joins calls that follow separate events of one moment', async () => {
+  const { line, notes } = await opened({});
+  const putLater = (_id: string) => new Promise((resolve) => setImmediate(() => resolve(notes.put({ _id }))));
+  await Promise.all(['a', 'b', 'c'].map(putLater));
+  expect(line.asked).toEqual(['_bulk_docs']);
+});
+
 it('tells a conflict to its call alone', async () => {
   const { notes } = await opened({});
   const found = await outcomes(['a', 'taken', 'a'].map((_id, n) => notes.put({ _id, n })));
