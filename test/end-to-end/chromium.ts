@@ -4,7 +4,33 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, type BrowserContext, chromium } from 'playwright-core';
 
+/** Chromium reads only the last such list, so this one repeats those of Playwright's that keep pages local and navigations plain. */
+const disabledFeatures = [
+  ...['AimEnabled', 'LensOverlay', 'MediaRouter', 'NetworkTimeServiceQuerying', 'OptimizationHints'],
+  ...[
+    'HttpsFirstBalancedModeAutoEnable',
+    'HttpsUpgrades',
+    'PreconnectToSearch',
+    'ThirdPartyStoragePartitioning',
+  ],
+  ...['AvoidCorsURLLoaderRestartOnRedirect', 'AvoidUnnecessaryBeforeUnloadCheckSync'],
+  ...['DestroyProfileOnBrowserClose', 'PaintHolding'],
+  // Each window would render an address bar that nobody sees. That takes more processor time than most pages.
+  ...[
+    'InitialWebUI',
+    'PreloadTopChromeWebUI',
+    'WebUIOmniboxAimPopup',
+    'WebUIOmniboxPopup',
+    'WebUIReloadButton',
+  ],
+  'SpareRendererForSitePerProcess',
+];
+
 const args = [
+  `--disable-features=${disabledFeatures.join()}`,
+  // Without a graphics card, Chromium would emulate one.
+  '--disable-gpu',
+  '--disable-software-rasterizer',
   '--disable-quic',
   '--disable-background-networking',
   '--disable-component-update',
