@@ -93,9 +93,10 @@ export class Reports {
     };
   }
 
-  #recent(name: string, { limit }: ReportWish): Outcome | undefined {
+  /** A report with more ack policies will do, so `tercet status` does not take the last one away from a console. */
+  #recent(name: string, { limit = Infinity }: ReportWish): Outcome | undefined {
     const last = this.#last.get(name);
-    if (last === undefined || last.limit !== limit) return undefined;
+    if (last === undefined || (last.limit ?? Infinity) < limit) return undefined;
     return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;
   }
 
