@@ -125,6 +125,7 @@ test('a member that takes no part in the group is told from a node that is none'
   const text = statusText([seen('n1', leader), seen('n2', away), seen('n9', away)], plain);
   expect(text).toMatch(/^n2 +no part/m);
   expect(text).toMatch(/^n9 +no member/m);
+  expect(statusText([seen('n2', { ...away, disk: 'read-only: disk_full' })], plain)).toMatch(/^n2 +no part/m);
 });
 
 test('what has no vote, or no documents, is shown as that', () => {

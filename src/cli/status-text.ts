@@ -180,7 +180,7 @@ function rowOf({ name, url, cluster, isStranger }: SeenNode, leader: ShownCluste
     return [name, 'other group', String(term), String(applied), '-', believed ?? '-', url ?? '-'];
   const isLate = leader !== undefined && term < leader.term;
   // A member can be without a part when its disk is full or when it was just added.
-  const withoutPart = known === undefined ? 'no member' : 'no part';
+  const withoutPart = known === undefined && !cluster.disk ? 'no member' : 'no part';
   const shownRole = kind === 'voter' ? role : (kind ?? (removed ? 'removed' : withoutPart));
   return [
     name,
