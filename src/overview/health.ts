@@ -39,6 +39,7 @@ export function healthReader({ clock, services, transport }: HealthContext): () 
       damaged_values: node.storeDamage?.().lost ?? 0,
       certificate: certificateOf(services, clock.now()),
       linked: node.peers.map(({ name }) => name).filter((name) => transport.linkState(name).kind === 'up'),
+      refusals: node.peerRefusals?.() ?? [],
       hints: hints.reduce((sum, tally) => sum + tally.hints, 0),
       failing_replications: replications.figures?.().states.crashing ?? 0,
       ...counted(),

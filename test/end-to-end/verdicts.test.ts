@@ -38,8 +38,9 @@ async function says(node: TestNode, cause: Verdict['cause'], effect = ''): Promi
   };
   await expect.poll(read, { interval: 200 }).toMatch(new RegExp(`^${cause}: .*${effect}`));
   if (isAll) process.stdout.write(`${node.name} ${text}\n`);
-  if (!new RegExp(`All databases take writes(\\.| through [^.]*${node.name})`).test(text)) return;
-  for (const name of strategies)
+  const isAllPromised = new RegExp(`All databases take writes(\\.| through [^.]*${node.name})`).test(text);
+  const remaining = text.includes(english.multiLeaderWrites(node.name)) ? ['multi-leader'] : [];
+  for (const name of isAllPromised ? strategies : remaining)
     expect((await ask('POST', `${node.url}/${name}`, {}))?.status, `${name}: ${text}`).toBe(201);
 }
 
@@ -72,7 +73,7 @@ test('tercet status says what the console says, from the founding to a lost majo
   await createDatabase([leader, second], 'strict', 'strategy=single-leader&ack=sync');
   await says(second, 'silent', 'confirm writes to strict');
   await leader.kill();
-  await says(second, 'minority');
+  await says(second, 'minority', english.multiLeaderWrites(second.name));
   const status = harness.run(['status', '--url', second.url]);
   expect([await status.exited, status.stdout()]).toEqual([
     1,

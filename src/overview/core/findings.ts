@@ -32,6 +32,7 @@ const rules = {
     const refused = [...silent, ...answering].filter(({ refusal }) => refusal !== undefined);
     return some(refused, refused[0]?.refusal);
   },
+  refusedElsewhere: ({ answering }) => refusalAmong(answering),
   diskFull: disks(/disk_full/),
   diskSilent: disks(/disk_silent|not answered/),
   diskFailed: disks(/disk_failure/),
@@ -101,8 +102,9 @@ const rules = {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
     return some(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > lagMsMax));
   },
-  copying: ({ answering, silent }) => {
-    const away = silent.flatMap(({ name, region }) => [name, region]);
+  leftBehind: ({ view: { left_behind: nodes = [] } }) => nodes.length > 0 && { nodes },
+  copying: ({ answering, silent, view }) => {
+    const away = [...silent.flatMap(({ name, region }) => [name, region]), ...(view.left_behind ?? [])];
     const behind = answering.flatMap(({ cluster: { links = [] }, name }) =>
       links
         .filter(({ from, lag_ms: lagMs = 0 }) => lagMs > lagMsMax && !away.includes(from))
@@ -121,7 +123,6 @@ const rules = {
     const other = answering.map(({ cluster }) => cluster.topology?.detour).find(Boolean);
     return other ? { nodes: [], other } : undefined;
   },
-  leftBehind: ({ view: { left_behind: nodes = [] } }) => nodes.length > 0 && { nodes },
   fewVoters: ({ answering, group }) =>
     group.electors.length < 3 && some(answering.filter(({ cluster }) => cluster.kind === 'learner')),
   versionsDiffer: differing(({ cluster }) => cluster.version),
@@ -140,6 +141,7 @@ const consequences: readonly Cause[] = [
   'filling',
   'idle',
   'lagging',
+  'copying',
 ];
 
 /** Each of these says that no leader answers, so the first one is enough. */
@@ -171,6 +173,16 @@ function silence(nodes: readonly OverviewNode[], other?: string): Found | undefi
   return found && { ...found, silentMs: Math.min(...nodes.map((node) => node.last_heard_ms ?? 0)) };
 }
 
+/** A link between two other nodes. Both ends are named, so its consequences for either end are left out. */
+function refusalAmong(answering: readonly AnsweringNode[]): Found | undefined {
+  const refusals = answering.flatMap(({ health, name }) =>
+    (health?.refusals ?? [])
+      .filter(({ peer }) => namesOf(answering).includes(peer))
+      .map(({ peer, reason }) => ({ nodes: [name, peer], other: reason })),
+  );
+  return refusals[0];
+}
+
 function where(isSo: (node: AnsweringNode) => unknown): Rule {
   return ({ answering }) => some(answering.filter(isSo));
 }
@@ -188,9 +200,9 @@ function differing(of: (node: AnsweringNode) => string | undefined): Rule {
     };
 }
 
-/** Whether enough nodes could vote, and none of them leads. */
-function lacksLeader({ group }: Situation): boolean {
-  return group.leader === undefined && group.spare >= 0;
+/** Whether enough nodes could vote, and none of them leads. A leader whose disk fails still answers, so its disk is the cause. */
+function lacksLeader({ group, view }: Situation): boolean {
+  return group.leader === undefined && group.spare >= 0 && !(view.role === 'leader' && view.disk);
 }
 
 /** The node to promote. The dry run names one that knows still more. */

@@ -39,6 +39,8 @@ export interface Health {
   readonly certificate: 'valid' | 'ending' | 'expired' | null;
   /** The peers to which the node has a stream. */
   readonly linked: readonly string[];
+  /** The peers that run, and with which the node cannot speak. */
+  readonly refusals: readonly { readonly peer: string; readonly reason: string }[];
   readonly hints: number;
   readonly failing_replications: number;
   /** The time of the figures below. A node with thousands of databases counts them only every few seconds. */

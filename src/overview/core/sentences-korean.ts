@@ -25,6 +25,7 @@ export const korean: Sentences = {
       `${nodes} 노드와의 연결이 거부되었습니다.`,
       `시계, 비밀 키, 노드 이름을 확인하세요: ${other}`,
     ],
+    refusedElsewhere: ({ nodes, other }) => [`두 노드(${nodes}) 사이의 연결이 거부되고 있습니다.`, other],
     diskFull: ({ nodes }) => [
       `${nodes} 노드의 디스크가 가득 찼습니다.`,
       '공간을 확보하면 재시작 없이 쓰기가 재개됩니다.',
@@ -52,7 +53,7 @@ export const korean: Sentences = {
     ],
     minority: ({ nodes, other, since }) => [
       `과반에 닿지 못합니다. ${nodes} 노드가 ${since}부터 응답하지 않습니다.`,
-      `노드를 시작하거나 네트워크를 확인하세요. 연결만 끊겼다면 건너편에 리더가 있을 수 있습니다. 되살릴 수 없다면 ${force(other)}`,
+      `노드를 시작하거나 네트워크와 \`--peers\`를 확인하세요. 연결만 끊겼다면 건너편에 리더가 있을 수 있습니다. 되살릴 수 없다면 ${force(other)}`,
     ],
     lostVotes: ({ nodes, other }) => [
       `과반이 없습니다. ${nodes} 노드가 클러스터의 로그 없이 실행 중입니다.`,
@@ -120,7 +121,7 @@ export const korean: Sentences = {
     ],
     replications: ({ nodes }) => [
       `${nodes} 노드에서 복제 작업이 실패하고 있습니다.`,
-      '그 노드의 `/_scheduler/jobs`에서 오류를 확인하세요.',
+      '그 노드의 콘솔이나 `/_scheduler/jobs`에서 오류를 확인하세요.',
     ],
     certificateEnding: ({ nodes }) => [`${nodes} 노드의 인증서가 곧 만료됩니다.`, renew],
     choicesDiffer: ({ other }) => [
@@ -164,6 +165,7 @@ export const korean: Sentences = {
   noLeader: '단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.',
   noLeaderAt: (node) =>
     `${node} 노드를 통해서는 단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.`,
+  multiLeaderWrites: (node) => `다중 리더 데이터베이스에는 ${node} 노드를 통해 계속 쓸 수 있습니다.`,
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
   unconfirmed: (database, more) =>
     `${database}${more > 0 ? ` 외 ${more}개` : ''} 데이터베이스의 쓰기를 확인해 줄 노드가 모자랍니다.`,

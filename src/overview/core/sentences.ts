@@ -31,6 +31,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
     `Unless the members have it in \`--peers\`, run \`tercet node add ${nodes}=${other}\` at one of them.`,
   ],
   refused: ({ nodes, other }) => [`The link to ${nodes} is refused.`, other],
+  refusedElsewhere: ({ nodes, other }) => [`The link between two nodes (${nodes}) is refused.`, other],
   diskFull: ({ nodes }) => [`The disk is full on ${nodes}.`, 'Make room: writing resumes without a restart.'],
   diskSilent: ({ nodes }) => [
     `The disk does not answer on ${nodes}.`,
@@ -52,7 +53,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   minority: (named) => [
     `No majority in reach: ${has(named)} not answered since ${named.since}.`,
-    `Start ${named.nodes}, or check the network: the other side of a broken link may have a leader. Only for nodes that are gone for good: ${force(named.other)}`,
+    `Start ${named.nodes}, or check the network and \`--peers\`: the other side of a broken link may have a leader. If they are gone for good, ${force(named.other)}`,
   ],
   lostVotes: (named) => [
     `No majority: ${is(named)} running without the cluster's log.`,
@@ -114,7 +115,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   replications: ({ nodes }) => [
     `A replication fails on ${nodes}.`,
-    '`/_scheduler/jobs` there has the error.',
+    'The console of that node shows the error, and so does `/_scheduler/jobs`.',
   ],
   certificateEnding: ({ nodes }) => [
     `The certificate ends soon on ${nodes}.`,
@@ -161,6 +162,7 @@ export const english = {
   noLeader: 'Single-leader databases take no writes or linearizable reads.',
   noLeaderAt: (node: string) =>
     `Single-leader databases take no writes or linearizable reads through ${node}.`,
+  multiLeaderWrites: (node: string) => `Multi-leader databases still take writes through ${node}.`,
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
   unconfirmed: (database: string, more: number) =>
     `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,

@@ -15,7 +15,7 @@ type Changes = Readonly<Partial<Record<'n1' | 'n2' | 'n3' | 'all', Change>>>;
 const names = ['n1', 'n2', 'n3'] as const;
 const members = names.map((name) => ({ name, url: null, kind: 'voter', lag_entries: 0, lag_ms: 0 }));
 const healthy: Health = {
-  ...{ counted_at: '', room: null, certificate: null, linked: [], needs: [], databases: {} },
+  ...{ counted_at: '', room: null, certificate: null, linked: [], refusals: [], needs: [], databases: {} },
   ...{ damaged_values: 0, changes: 0, hints: 0, failing_replications: 0, open_conflicts: 0 },
 };
 
@@ -45,6 +45,8 @@ const region = { name: 'seoul', term: 1, leader: 'n2', nodes: members.slice(1) }
 const ledger = { databases: 3, example: 'ledger' };
 const needing = (...needs: Health['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
+const notes = { health: { databases: { 'multi-leader': 1 } } };
+const behind = (from: string) => ({ links: [{ from, changes_pending: 5, lag_ms: 6_000 }] });
 const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
@@ -69,12 +71,21 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ],
   ['minority', 'bad', { n1: dead, n3: dead }, notHere],
   ['minority', 'bad', { n1: dead, n3: dead, n2: { role: 'leader', leader: 'n2' } }, notHere],
+  ['minority', 'bad', { n1: dead, n3: dead, n2: notes }, 'still take writes through n2.'],
+  ['minority', 'bad', { n1: dead, n3: dead, n2: { ...notes, filling: 'empty' } }, `${notHere} Start`],
+  ['minority', 'bad', { n1: dead, n3: dead, n2: { ...notes, region } }, 'in seoul. Start'],
   ['onlyWitnesses', 'bad', { n1: dead, n3: dead, n2: { kind: 'witness' } }, 'restore a backup'],
   ['lostVotes', 'bad', { n1: empty, n2: empty }, 'promote n3 --force --dry-run'],
   ['founding', 'bad', { all: empty, n3: dead }, 'waits for n3'],
   ['cut', 'warn', { n3: dead, n1: { health: { linked: ['n3'] } } }, 'n2 does not reach n3'],
   ['cut', 'warn', { n3: { ...unled, silent_nodes: [{ name: 'n1', silent_ms: 9_000 }] } }, 'through n1, n2.'],
   ['refused', 'warn', { n3: { silent: { refusal: 'Set the clocks.' } } }, 'Set the clocks.'],
+  [
+    'refusedElsewhere',
+    'warn',
+    { n1: { health: { refusals: [{ peer: 'n3', reason: 'Set the clocks.' }] } } },
+    '(n1, n3) is refused',
+  ],
   ['removed', 'bad', { n1: dead, n3: dead, n2: { removed: { by: 'n1', advice: '' } } }, 'n2 takes no writes'],
   ['notAdded', 'bad', { n1: dead, n3: dead, n2: { ...empty, awaits_admission: true } }, 'add n2=http://n2'],
   ['split', 'bad', { n2: { split: { nodes: [{ name: 'n3', url: null }], advice: '' } } }, 'do not replicate'],
@@ -94,7 +105,7 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['ownerRemoved', 'warn', { n3: { filling: 'Add a node that takes the place of n4' } }, 'Add a node'],
   ['idle', 'warn', { n3: empty }, 'n3 is not taking part'],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
-  ['copying', 'warn', { n1: { links: [{ from: 'oregon', changes_pending: 5, lag_ms: 6_000 }] } }, 'oregon'],
+  ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],
   ['replications', 'warn', { n3: { health: { failing_replications: 1 } } }, 'fails on n3'],
   ['certificateEnding', 'warn', { n3: { health: { certificate: 'ending' } } }, 'soon on n3'],
@@ -102,6 +113,12 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['choicesDiffer', 'warn', { n3: { leader_choice: 'appointed' } }, 'n2 elected, n3 appointed'],
   ['detour', 'warn', { n3: { topology: { name: 'star:soul', detour: 'no soul' } } }, 'no soul'],
   ['leftBehind', 'warn', { n1: { left_behind: ['n4'] } }, 'without n4'],
+  [
+    'leftBehind',
+    'bad',
+    { n1: { left_behind: ['n4'], ...behind('n4') }, all: needing({ ...owned, owners: ['n4'] }) },
+    'Start n4',
+  ],
   [
     'fewVoters',
     'warn',
@@ -131,4 +148,6 @@ test('a second fault is named too, and the consequences of the first are not', (
   const { cause, others } = askN2({ n1: lagging, n2: { health: { damaged_values: 1 } }, n3: dead });
   expect([cause, ...others.map((other) => other.cause)]).toEqual(['silent', 'damaged']);
   expect(askN2({ n1: dead }).others).toEqual([]);
+  expect(askN2({ n1: { disk: 'read-only: disk_full' } })).toMatchObject({ tone: 'bad', others: [] });
+  expect(askN2({ n3: { ...disk('disk_full'), ...behind('n1') } }).others).toEqual([]);
 });

@@ -50,7 +50,7 @@ export function verdictOf(overview: Overview | undefined, words: Sentences, time
   if (advice.cause === 'split') return { ...advice, tone: 'bad', effect: words.apart, others };
   if (limits.length === 0) return { ...advice, tone: 'warn', effect: freedomOf(situation, words), others };
   if (advice.cause === 'late') return { ...advice, tone: 'warn', effect: words.unknown, others: [] };
-  return { ...advice, tone: 'bad', effect: limits.join(' '), others };
+  return { ...advice, tone: 'bad', effect: [...limits, ...remainderOf(situation, words)].join(' '), others };
 }
 
 function adviceOf(finding: Finding, words: Sentences, timeBefore: TimeBefore): Advice {
@@ -75,6 +75,14 @@ function limitsOf(situation: Situation, words: Sentences): readonly string[] {
     ...(unled.length > 0 ? [words.noRegionLeader(unled.join(', '))] : []),
     ...(unmet[0] ? [words.unconfirmed(unmet[0].example, count - 1)] : []),
   ];
+}
+
+/** The writes that go on without a leader of the cluster. */
+function remainderOf(situation: Situation, words: Sentences): readonly string[] {
+  const { asked, catalog, group, regions } = situation;
+  const isWriter = writersIn(situation).includes(asked) && !asked.cluster.filling;
+  const goOn = isWriter && catalog?.databases['multi-leader'] && regions.every(({ leader }) => leader);
+  return group.leader === undefined && goOn ? [words.multiLeaderWrites(asked.name)] : [];
 }
 
 function freedomOf(situation: Situation, words: Sentences): string {
