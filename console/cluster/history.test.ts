@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ClusterEvent, Fact } from '../../src/overview/core/events.ts';
-import { epochsOf, incidentsOf } from './history.ts';
+import { epochsOf, incidentsOf, withEvents } from './history.ts';
 
 const seen = (ms: number, node: string, fact: Fact): ClusterEvent => ({
   ...fact,
@@ -35,4 +35,10 @@ test('a lost link that two nodes notice is one incident, and its second loss ano
     seen(20, 'n2', link(false)),
   ];
   expect(incidentsOf(events).map(({ nodes }) => [...nodes])).toEqual([['n2'], ['n2'], ['n2', 'n3']]);
+});
+
+test('the events of a busy node do not displace those of a quiet one', () => {
+  const busy = Array.from({ length: 6_000 }, (_, at) => seen(1 + at, 'n2', link(at % 2 === 0)));
+  const kept = withEvents([seen(0, 'n3', link(true))], busy);
+  expect([kept.length, kept[0]?.id, kept.at(-1)?.id]).toEqual([1_001, 'n3-0', 'n2-6000']);
 });

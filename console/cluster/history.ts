@@ -2,15 +2,22 @@
 
 import { type ClusterEvent, subjectOf } from '../../src/overview/core/events.ts';
 
-const eventsMax = 5_000;
+/** A node keeps as many. */
+export const eventsPerNodeMax = 1_000;
 /** Nodes notice one incident within this time. */
 const togetherMs = 5_000;
 
+/** Each node has a limit of its own. Otherwise the page would forget the events of a quiet node, and ask for them for ever. */
 export function withEvents(
   known: readonly ClusterEvent[],
   news: readonly ClusterEvent[],
 ): readonly ClusterEvent[] {
-  return [...known, ...news].sort((left, right) => timeOf(left) - timeOf(right)).slice(-eventsMax);
+  const ofNode = new Map<string, ClusterEvent[]>();
+  for (const event of [...known, ...news].sort(byTime)) {
+    if (!ofNode.has(event.node)) ofNode.set(event.node, []);
+    ofNode.get(event.node)!.push(event);
+  }
+  return [...ofNode.values()].flatMap((own) => own.slice(-eventsPerNodeMax)).sort(byTime);
 }
 
 export interface Epoch {
@@ -85,6 +92,10 @@ function belongsTo(event: ClusterEvent, incident: Incident): boolean {
 function meaningOf(event: ClusterEvent): string {
   if (event.kind === 'role') return `${subjectOf(event)} ${event.leader && event.term}`;
   return JSON.stringify({ ...event, id: undefined, at: undefined, node: undefined });
+}
+
+function byTime(left: ClusterEvent, right: ClusterEvent): number {
+  return timeOf(left) - timeOf(right);
 }
 
 function timeOf({ at }: ClusterEvent): number {
