@@ -40,7 +40,7 @@ export function DatabaseFrame({
           <p class="facts">
             <Strategy db={db} replication={info.replication} />
             <small>{words().documents(shownCount(info.doc_count))}</small>
-            <small>{shownBytes(info.sizes.active)}</small>
+            <small>{shownBytes(info.sizes.external)}</small>
           </p>
         )}
       </div>

@@ -34,7 +34,7 @@ export function DatabaseTable({ opens, ...listing }: DatabaseTableProps) {
             <Strategy db={db} replication={info?.replication} />
           </td>
           <td class="number">{shownCount(info?.doc_count)}</td>
-          <td class="number wide-only">{info && shownBytes(info.sizes.active)}</td>
+          <td class="number wide-only">{info && shownBytes(info.sizes.external)}</td>
           <td class="number">
             {info?.open_conflicts ? (
               <a class="badge warn" href={linkTo('conflicts', { db })}>
@@ -63,7 +63,11 @@ export function Strategy({
   return (
     <span>
       <span class={`badge ${strategy}`}>{words().strategies[strategy]}</span>{' '}
-      <small>{n === undefined ? (ack ?? resolver) : `N ${n} · R ${r} · W ${w}`}</small>
+      <small>
+        {n === undefined
+          ? (ack ?? words().resolvers[resolver ?? ''] ?? resolver)
+          : `N ${n} · R ${r} · W ${w}`}
+      </small>
     </span>
   );
 }

@@ -2,6 +2,7 @@
 
 import { pathOf, type Query } from '../api/paths.ts';
 import { ask, Refusal } from '../api/requests.ts';
+import { overview } from '../cluster/watch.ts';
 
 export interface Replication {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
@@ -10,12 +11,14 @@ export interface Replication {
   readonly n?: number;
   readonly r?: number;
   readonly w?: number;
+  readonly owners?: readonly string[];
 }
 
 export interface Info {
   readonly doc_count: number;
   readonly open_conflicts?: number;
-  readonly sizes: { readonly active: number };
+  /** The other sizes count only tables on the disk, which lack the latest megabytes. */
+  readonly sizes: { readonly external: number };
   readonly replication?: Replication;
 }
 
@@ -39,7 +42,9 @@ export async function listDatabases(range: Query, signal: AbortSignal): Promise<
 
 /** A node lists a leaderless database as empty when it holds no replica of it. */
 function mayBeElsewhere({ info }: DatabaseRow): boolean {
-  return info?.doc_count === 0 && info.replication?.n !== undefined;
+  const { n, owners } = info?.replication ?? {};
+  const isOwner = owners?.some((owner) => owner === overview.peek()?.node);
+  return info?.doc_count === 0 && n !== undefined && !isOwner;
 }
 
 async function fromOwner(key: string, signal: AbortSignal): Promise<DatabaseRow> {
