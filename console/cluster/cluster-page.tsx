@@ -68,10 +68,10 @@ function Figures({ now: { answering, catalog, group, view } }: { readonly now: S
   const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
   const figures = {
     voters: (
-      <>
+      <span class={group.missing.length === 0 ? '' : group.spare < 0 ? 'bad' : 'warn'}>
         {voters - group.missing.length} / {voters}{' '}
         <small>{words().needed(majorityOf(Math.max(1, voters)))}</small>
-      </>
+      </span>
     ),
     committed: shownCount(view.commit),
     databases: <a href={linkTo('databases')}>{shownCount(catalog && databaseCount(catalog))}</a>,

@@ -26,9 +26,15 @@ export const verdict = computed((): Verdict | undefined => {
   return overview.value ? { ...unknown, what: words().lost(overview.value.node, timeBefore(0)) } : unknown;
 });
 
+/** The beginning of the tab's title while something is wrong. */
+export const warning = computed(() => {
+  const { tone = 'good', what } = verdict.value ?? {};
+  return tone !== 'good' && `${tone === 'bad' ? '⛔' : '⚠️'} ${what}`;
+});
+
 export function Headline() {
   useEffect(watchCluster, []);
-  const { action = '', effect, tone, what = words().asking } = verdict.value ?? {};
+  const { action = '', cause, effect, tone, what = words().asking } = verdict.value ?? {};
   const Icon = tone && icons[tone];
   return (
     <div class={`headline ${tone ?? ''}`}>
@@ -37,6 +43,7 @@ export function Headline() {
         <strong>{what}</strong> {effect}{' '}
         <span>
           <WithCommands text={action} /> {failure.value && <WaysOut />}
+          {cause === 'replications' && <FailingReplications />}
         </span>
       </p>
     </div>
@@ -45,6 +52,22 @@ export function Headline() {
 
 export function WithCommands({ text }: { readonly text: string }) {
   return <>{text.split('`').map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</>;
+}
+
+/** Each node runs its own replications, so only its own console shows them. */
+function FailingReplications() {
+  const { node: asked, nodes = [] } = overview.value ?? {};
+  return (
+    <>
+      {nodes
+        .filter(({ health }) => health?.failing_replications)
+        .map(({ name, url }) => (
+          <a key={name} href={`${name === asked ? '' : `${url}/_console/`}#/replications`}>
+            {words().replicationsOf(name)}
+          </a>
+        ))}
+    </>
+  );
 }
 
 /** The rules of browsers may keep this page from nodes that run well. */

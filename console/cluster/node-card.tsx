@@ -37,6 +37,7 @@ export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (
           <p>
             {state ? words().states[state] : roleName(role)}
             {leadsRegion && ` · ${words().leadsRegion}`}
+            {!state && cluster?.filling && ` · ${words().filling}`}
           </p>
         </div>
         {term !== undefined && <span class="badge">{words().epoch(term)}</span>}

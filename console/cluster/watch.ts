@@ -1,4 +1,7 @@
-/** The state of the cluster for all pages. A visible tab asks for the overview each second, and at once after an event. */
+/**
+ * The state of the cluster for all pages. A visible tab asks for the overview each second, and at once after an event. A hidden tab
+ * asks rarely, for the warning in its title.
+ */
 
 import { batch, computed, signal } from '@preact/signals';
 import type { ClusterEvent } from '../../src/overview/core/events.ts';
@@ -6,14 +9,18 @@ import type { Overview } from '../../src/overview/core/overview.ts';
 import { situationOf } from '../../src/overview/core/situation.ts';
 import { learnNodes } from '../api/nodes.ts';
 import { ask, hasStatus } from '../api/requests.ts';
-import { withEvents } from './history.ts';
+import { person, untilSignedIn } from '../api/session.ts';
+import { eventsPerNodeMax, withEvents } from './history.ts';
 import { SharedStream } from './shared-stream.ts';
 
 const everyMs = 1_000;
+const hiddenEveryMs = 10_000;
 /** The events of one election lead to few questions. */
 const gatherMs = 50;
 const patienceMs = 1_500;
-const eventsAsked = { all: 1_000, latest: 10 };
+/** The patience ends with the first byte of the answer, and a node may freeze after that. */
+const wholeAnswerMsMax = 15_000;
+const eventsAsked = { all: eventsPerNodeMax, latest: 10 };
 
 /** The last one that came. It is outdated while there is a {@link failure}. */
 export const overview = signal<Overview | undefined>(undefined);
@@ -28,38 +35,43 @@ let hasGap = true;
 export function watchCluster(): () => void {
   const ending = new AbortController();
   let wake = () => {};
-  const stream = new SharedStream(() => wake());
+  const stream = new SharedStream(() => document.hidden || wake());
   document.addEventListener('visibilitychange', () => wake(), ending);
+  const stopFollowing = person.subscribe(() => wake());
   void (async () => {
     while (!ending.signal.aborted) {
       const next = new Promise<void>((resolve) => {
         wake = resolve;
-        setTimeout(resolve, everyMs);
+        setTimeout(resolve, document.hidden ? hiddenEveryMs : everyMs);
       });
-      if (!document.hidden) await look();
+      await look();
       if (document.hidden || failure.peek()) stream.release();
       else stream.keep();
       await next;
       await new Promise((resolve) => setTimeout(resolve, gatherMs));
     }
     stream.close();
+    stopFollowing();
   })();
   return () => ending.abort();
 }
 
 async function look(): Promise<void> {
   const query = { limit: 0, events: hasGap ? eventsAsked.all : eventsAsked.latest };
-  const last = failure.peek();
+  const [last, asker] = [failure.peek(), person.peek()];
   try {
-    // A slow line gets more time at the second attempt. The sign-in opens once.
     const asking = {
       query,
+      // A slow line gets more time at the second attempt.
       patienceMs: last ? 4 * patienceMs : patienceMs,
-      withoutSignIn: hasStatus(last, 401),
+      signal: AbortSignal.timeout(wholeAnswerMsMax),
+      // The old sentence must not stay on the page while the sign-in waits for a person.
+      withoutSignIn: true,
     };
     take(await ask<Overview>('_cluster/overview', asking));
   } catch (error) {
     failure.value = error as Error;
+    if (hasStatus(error, 401) && !hasStatus(last, 401) && person.peek() === asker) void untilSignedIn();
   }
 }
 

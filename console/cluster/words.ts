@@ -9,6 +9,7 @@ export const words = dictionary({
     lost: (node: string, since: string) =>
       `${node} has not answered since ${since}, and this page reaches no other node.`,
     consoleOf: (node: string) => `Console of ${node}`,
+    replicationsOf: (node: string) => `Replications of ${node}`,
     cluster: 'Cluster',
     seenFrom: (node: string, time: string) => `as ${node} saw it at ${time}`,
     voters: 'Voters in reach',
@@ -19,6 +20,7 @@ export const words = dictionary({
     nodes: 'Nodes',
     region: (name: string) => `Region ${name}`,
     leadsRegion: 'leads the region',
+    filling: 'catching up',
     states: {
       silent: 'no answer',
       late: 'slow to answer',
@@ -58,6 +60,7 @@ export const words = dictionary({
     lost: (node, since) =>
       `${node} 노드가 ${since}부터 응답하지 않고, 이 페이지에서 닿는 다른 노드도 없습니다.`,
     consoleOf: (node) => `${node} 콘솔 열기`,
+    replicationsOf: (node) => `${node}의 복제 작업 보기`,
     cluster: '클러스터',
     seenFrom: (node, time) => `${time}에 ${node}에서 본 상태`,
     voters: '응답하는 투표 노드',
@@ -68,6 +71,7 @@ export const words = dictionary({
     nodes: '노드',
     region: (name) => `${name} 리전`,
     leadsRegion: '리전 리더',
+    filling: '따라잡는 중',
     states: {
       silent: '응답 없음',
       late: '응답 늦음',

@@ -10,6 +10,7 @@ import { marksOf } from './marks.ts';
 const words = dictionary({
   en: {
     attachment: 'Attachment',
+    file: 'file with the checksum',
     missing: 'not there',
     equal: 'The contents are equal.',
     clash: 'clash',
@@ -17,6 +18,7 @@ const words = dictionary({
   },
   ko: {
     attachment: '첨부 파일',
+    file: '파일, 체크섬',
     missing: '없음',
     equal: '내용이 같습니다.',
     clash: '겹침',
@@ -48,11 +50,13 @@ export function ChangedFields({ fields }: { readonly fields: readonly ChangedFie
 }
 
 function ShownField({ path, before, after, isClash }: ChangedField) {
-  const marks = useMemo(() => marksOf(textOf(before), textOf(after)), [before, after]);
+  const isFile = path[0] === '_attachments';
+  const shown = isFile ? fileOf : textOf;
+  const marks = useMemo(() => marksOf(shown(before), shown(after)), [shown, before, after]);
   return (
     <div>
       <dt>
-        {path[0] === '_attachments' ? `${words().attachment} ${path[1]}` : writeFieldPath(path)}{' '}
+        {isFile ? `${words().attachment} ${path[1]}` : writeFieldPath(path)}{' '}
         {isClash && <span class="badge warn">{words().clash}</span>}
       </dt>
       <dd class="mono">
@@ -63,6 +67,11 @@ function ShownField({ path, before, after, isClash }: ChangedField) {
       </dd>
     </div>
   );
+}
+
+/** The value of an attachment is its digest, such as `md5-mKX1N8Ru…`. */
+function fileOf(field: FieldValue): string {
+  return field.kind === 'missing' ? '' : `${words().file} ${String(field.value).slice(4, 12)}`;
 }
 
 /** Strings keep their line breaks, so that prose reads as prose. */

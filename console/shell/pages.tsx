@@ -5,6 +5,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
 import { isAdmin, person } from '../api/session.ts';
 import { ClusterPage } from '../cluster/cluster-page.tsx';
+import { warning } from '../cluster/headline.tsx';
 import { AllConflictsPage, ConflictsPage } from '../conflicts/conflict-lists.tsx';
 import { DatabaseFrame } from '../databases/database-frame.tsx';
 import { DatabasesPage } from '../databases/databases-page.tsx';
@@ -91,7 +92,7 @@ export function PresentPage() {
   const section = presentSection();
   useArrival(
     [page, section === 'databases' && [db, id]].join(),
-    [id, db, words()[section], 'Tercet'].filter(Boolean).join(' · '),
+    [warning.value, id, db, words()[section], 'Tercet'].filter(Boolean).join(' · '),
   );
   const [OfDatabase, Page] = [pagesOfDatabase.get(page), sections[section]];
   if (!db || OfDatabase === undefined) return <Page />;
