@@ -7,8 +7,8 @@ import { openHarness, type TestNode } from '../end-to-end/harness.ts';
 import { makeConsole } from '../end-to-end/sample.ts';
 import { agreedLeader, createDatabase } from '../end-to-end/single-leader-cluster.ts';
 import { freePorts } from '../ports.ts';
-import { openSite, startPrefixProxy } from './site.ts';
-import { inspect, signIn, visit } from './visit.ts';
+import { startPrefixProxy } from './site.ts';
+import { inspect, visit } from './visit.ts';
 
 const harness = openHarness();
 const expected = /net::ERR_|status of 50[23]|CORS policy/;
@@ -42,7 +42,7 @@ test('the mouse adds a node, gives it a vote, and removes it after a dry run', a
   await says(page, 'All is well: 3 nodes answer');
   await fetch(`${nodes[0]!.url}/notes/first`, { method: 'PUT', body: '{}' });
   await page.locator('.cluster-activity', { hasText: /\d/ }).first().waitFor();
-  await inspect(page, 'cluster/well');
+  await inspect(page, 'cluster/well', ['wall']);
   const dialog = page.getByRole('dialog');
   await button(page, 'Add a node').click();
   await dialog.getByLabel('Name').fill('n4');
@@ -56,10 +56,16 @@ test('the mouse adds a node, gives it a vote, and removes it after a dry run', a
   await button(page, 'Remove: n4').click();
   await dialog.getByText('Voters afterwards: 3').waitFor();
   await dialog.getByLabel('Type the name').fill('n4');
-  await inspect(page, 'cluster/remove');
+  await inspect(page, 'cluster/remove', ['phone']);
   await button(page, 'Remove').click();
   await page.getByText('n4 is no member any more').waitFor();
   await (await joining).kill();
+  // The document is in the store's log yet, and in none of its tables.
+  await page.getByRole('link', { name: 'Databases' }).click();
+  await page
+    .getByRole('row', { name: 'notes' })
+    .getByText(/^[1-9]\d* B$/)
+    .waitFor();
 });
 
 test('the page outlives the leader that served it, and forces the last node to lead', async () => {
@@ -73,32 +79,12 @@ test('the page outlives the leader that served it, and forces the last node to l
   await shows(page, leader.name, 'no answer');
   await says(page, /has not answered since .* All databases take writes/);
   await page.getByText(`${leader.name} · epoch ${term}`).waitFor();
-  await inspect(page, 'cluster/leader-killed');
+  await inspect(page, 'cluster/leader-killed', ['desktop']);
   await second.kill();
   await says(page, `Single-leader databases take no writes or linearizable reads through ${last.name}.`);
   await button(page, `Force to lead: ${last.name}`).press('Enter');
   await page.getByText('acknowledged writes among it').waitFor();
-  await inspect(page, 'cluster/force');
+  await inspect(page, 'cluster/force', ['phone']);
   await page.keyboard.type(`${last.name}\n`);
   await says(page, 'The cluster went on without');
-});
-
-test('the keyboard changes the leader, signed in, in Korean; a page that may ask no other node links to them', async () => {
-  const site = await openSite({ admins: { anna: 'secret' }, region: 'seoul' });
-  onTestFinished(site.close);
-  const page = await visit(browser, `${site.proxied}/`, { locale: 'ko-KR', expected });
-  await signIn(page, 'anna', 'secret');
-  await button(page, '리더로 지정: n2').press('Enter');
-  await page.getByText('잃을 수 있는 것').waitFor();
-  await page.keyboard.press('Tab');
-  await page.keyboard.press('Enter');
-  await says(page, '리더는 n2입니다');
-  await page.getByText('리전 리더').waitFor();
-  await inspect(page, 'cluster/korean');
-  await site.nodes[2]!.close();
-  await says(page, '클러스터의 상태를 알 수 없습니다');
-  await shows(page, 'n2', '알 수 없음');
-  await inspect(page, 'cluster/unreached');
-  await page.getByRole('link', { name: 'n1 콘솔 열기' }).press('Enter');
-  await page.waitForURL(`${site.urls[0]}/_console/`);
 });

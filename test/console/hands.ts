@@ -10,6 +10,8 @@ export interface Hands {
   follow(name: string | RegExp): Promise<void>;
   /** Replaces the text of the field with this label. */
   type(label: string | Locator, text: string): Promise<void>;
+  /** Picks the option with this value in the list with this label. */
+  choose(label: string, value: string): Promise<void>;
   /** Waits until the page has this text. */
   see(text: string | RegExp): Promise<void>;
 }
@@ -28,6 +30,18 @@ export function handsOn(page: Page, by: 'mouse' | 'keyboard'): Hands {
       await reach(typeof label === 'string' ? page.getByLabel(label, { exact: true }) : label);
       await page.keyboard.press('ControlOrMeta+a');
       await page.keyboard.insertText(text);
+    },
+    async choose(label, value) {
+      const list = page.getByLabel(label);
+      if (by === 'mouse') return void (await list.selectOption(value));
+      await list.locator(`[value="${value}"]`).waitFor({ state: 'attached' });
+      await tabTo(list);
+      await page.keyboard.press('Home');
+      for (let left = await list.locator('option').count(); left > 0; left -= 1) {
+        if ((await list.inputValue()) === value) return;
+        await page.keyboard.press('ArrowDown');
+      }
+      throw new Error(`The keyboard does not reach ${value} in ${list}.`);
     },
     see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
   };

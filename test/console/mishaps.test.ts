@@ -1,21 +1,24 @@
 /** The pages about data when sessions end, others write, data is large and nodes stop; and their pictures. */
 
-import type { Browser, BrowserContextOptions } from 'playwright-core';
+import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { launchChromium } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { addRevision, createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';
-import { inspect, signIn, visit } from './visit.ts';
+import { inspect, newVisitor, signIn, type Visitor, visit } from './visit.ts';
 
 let browser: Browser;
 let site: Site;
+let admin: Visitor;
+let isSignedIn = false;
 
 beforeAll(async () => {
   [browser, site] = await Promise.all([
     launchChromium(),
     openSite({ admins: { root: 'secret' }, corsOrigins: ['loopback'] }),
   ]);
+  admin = await newVisitor(browser);
   await createOrders(site, 'orders');
   await createOrders(site, 'notes', 'multi-leader');
   await createOrders(site, 'carts', 'leaderless');
@@ -39,11 +42,22 @@ afterAll(() => Promise.all([browser.close(), site.close()]));
 
 const addressOf = (place: string) => `${site.proxied}/_console/#/${place}`;
 
-async function open(place: string, options: BrowserContextOptions = {}): Promise<Hands> {
-  const page = await visit(browser, addressOf(place), options);
-  await signIn(page, 'root', 'secret');
+async function open(place: string, expected?: RegExp): Promise<Hands> {
+  const page = await admin.open(addressOf(place), expected);
+  if (!isSignedIn) await signIn(page, 'root', 'secret');
+  isSignedIn = true;
   return handsOn(page, 'mouse');
 }
+
+test('the first view has less than 60 kB', async () => {
+  const { page } = await open('');
+  await page.getByRole('heading', { level: 1 }).waitFor({ state: 'attached' });
+  const sizes = await page.evaluate<number[]>(
+    'performance.getEntries().filter(({ name }) => name.includes("/_console/")).map((file) => file.encodedBodySize)',
+  );
+  expect(sizes.filter((size) => size > 0).length).toBeGreaterThan(2);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(60_000);
+});
 
 /** Each page, with an element that it has when it is whole. */
 const pictures = [
@@ -56,43 +70,57 @@ const pictures = [
   ['replications', 'replications', 'th :text("inbox").error'],
   ['members', 'members?db=orders', 'textarea'],
   ['access', 'access', 'td :text("staff")'],
+  ['cluster', 'cluster', '.cluster-events li'],
 ] as const;
 
 test.each(['en', 'ko'])(
   'the pages have no barriers in the language %s',
   { timeout: 120_000 },
   async (locale) => {
-    const { page } = await open('databases', { locale });
-    // The languages share the pages, unless all pictures are wanted.
+    const { page, press } = await open('databases');
+    if (locale === 'ko') await press('한국어');
+    // The languages and the screens share the pages, unless all pictures are wanted.
     const own = pictures.filter(
       (_, at) => process.env.TERCET_SCREENS === 'all' || (at % 2 === 0) === (locale === 'en'),
     );
-    for (const [name, place, sign] of own) {
+    for (const [at, [name, place, sign]] of own.entries()) {
       await page.goto(addressOf(place));
       await page.locator(sign).first().waitFor();
-      await inspect(page, `console/${name}-${locale}`);
+      await inspect(page, `console/${name}-${locale}`, [at % 2 === 0 ? 'desktop' : 'phone']);
     }
     if (locale === 'en') {
       await page.goto(addressOf('document?db=notes&id=dinner'));
       await page.locator('.graph a').first().click();
       await page.locator('ins').first().waitFor();
-      await inspect(page, 'console/comparison-en');
+      await inspect(page, 'console/comparison-en', ['phone']);
     } else {
+      await page.goto(addressOf('trace?db=carts'));
+      await press('쓰고 추적하기');
+      await page.locator('.trace-steps').waitFor();
+      await inspect(page, 'console/trace-ko', ['phone']);
       await page.goto(addressOf('databases'));
       await page.getByRole('button', { name: '새 데이터베이스' }).click();
-      await inspect(page, 'console/new-database-ko');
+      await inspect(page, 'console/new-database-ko', ['phone']);
+      await page.keyboard.press('Escape');
+      await press('English');
     }
   },
 );
 
-test('the first view has less than 60 kB', async () => {
-  const { page } = await open('');
-  await page.getByRole('heading', { level: 1 }).waitFor({ state: 'attached' });
-  const sizes = await page.evaluate<number[]>(
-    'performance.getEntries().filter(({ name }) => name.includes("/_console/")).map((file) => file.encodedBodySize)',
-  );
-  expect(sizes.filter((size) => size > 0).length).toBeGreaterThan(2);
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(60_000);
+test('the sentence stays in view, names the tab, leads to the cause, and does not outlast the session', async () => {
+  const { page, follow, see } = await open('documents?db=orders');
+  await see('order-124');
+  await page.getByRole('link', { name: 'Next' }).scrollIntoViewIfNeeded();
+  expect((await page.locator('.headline').boundingBox())?.y).toBeGreaterThan(0);
+  await expect.poll(() => page.title()).toBe('⚠️ A replication fails on n3. · orders · Databases · Tercet');
+  await follow('Replications of n3');
+  await see('db_not_found');
+  await page.route(/_cluster\/overview/, (route) => route.fulfill({ status: 401, json: {} }));
+  await page.getByRole('dialog').waitFor();
+  await page.locator('.headline', { hasText: 'Your session has ended.' }).waitFor();
+  await page.unrouteAll({ behavior: 'wait' });
+  await signIn(page, 'root', 'secret');
+  await see('All databases take writes');
 });
 
 test('a text outlasts a fault in it, another page, the end of the session and the edit of somebody else', async () => {
@@ -157,14 +185,13 @@ test('a side that the person has not seen is not settled, and a deleted document
 });
 
 test('a document of 5 MB is listed without its body, and keeps every value that was not edited', async () => {
-  const rows = Array.from({ length: 40_000 }, (_, at) => ({ at, text: `가\n"${'word '.repeat(20)}` }));
+  const rows = Array.from({ length: 5_000 }, (_, at) => ({ at, text: `가\n"${'word '.repeat(200)}` }));
   const members = `"id":${longNumber},"part":0.10000000000000000001,"rows":${JSON.stringify(rows)}}`;
   await site.call('PUT', '/orders/large', `{${members}`);
-  const { page, follow, see } = await open('documents?db=orders');
-  await see(/^large$/);
-  expect(await page.evaluate('performance.getEntries().some((each) => each.decodedBodySize > 1e6)')).toBe(
-    false,
-  );
+  const { page, follow, see } = await open('databases');
+  const list = page.waitForResponse(/_all_docs/);
+  await page.goto(addressOf('documents?db=orders'));
+  expect(await (await list).text()).toMatch(/^[^가]*"id":"large"[^가]*$/);
   await follow('large');
   await page.getByLabel('JSON').press('ArrowRight');
   expect(await page.locator('.cm-line').count()).toBeLessThan(500);
@@ -218,7 +245,7 @@ test('one database among many is found and deleted, and the list asks only for a
   for (let first = 0; first < count; first += 50)
     await Promise.all(Array.from({ length: 50 }, (_, at) => site.call('PUT', `/team-${first + at}`)));
   const { page, press, follow, type, see } = await open('access');
-  const [list] = await Promise.all([page.waitForResponse(/_dbs_info/), follow('Databases')]);
+  const [list] = await Promise.all([page.waitForResponse(/_dbs_info/), page.goto(addressOf('databases'))]);
   expect(await list.json()).toHaveLength(26);
   const db = `team-${count - 1}`;
   await type('Name begins with…', db);
@@ -234,9 +261,7 @@ test('one database among many is found and deleted, and the list asks only for a
 });
 
 test('a text is saved at another node when the serving one stops, and further pages come from there', async () => {
-  const page = await visit(browser, `${site.urls[1]}/_console/#/replications`, {
-    expected: /ERR_|status of 503/,
-  });
+  const page = await admin.open(`${site.urls[1]}/_console/#/replications`, /ERR_|status of 503/);
   const { press, follow, type, see } = handsOn(page, 'mouse');
   await signIn(page, 'root', 'secret');
   await see('Open at');
@@ -253,4 +278,13 @@ test('a text is saved at another node when the serving one stops, and further pa
   expect(await site.call('GET', '/orders/order-100')).toContain('"total":7}');
   await follow('Members');
   await see('Admins of this database');
+});
+
+test('the trace of a write that waits in vain names the node that has stopped', async () => {
+  await site.call('PUT', '/strict?strategy=single-leader&ack=sync&ack_timeout_ms=200');
+  const { page, press, see } = await open('trace?db=strict', /ERR_|status of 503/);
+  await press('Write and trace');
+  await see('Steps of n2 are missing');
+  await page.getByRole('alert').getByText('not acknowledged in time').waitFor();
+  await inspect(page, 'console/trace-failed-en', ['desktop']);
 });

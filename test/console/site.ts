@@ -6,6 +6,7 @@ import { openTestCluster, type TestCluster, type TestClusterOptions } from '../.
 import { makeConsole } from '../end-to-end/sample.ts';
 
 const prefix = '/team/db';
+let building: Promise<void> | undefined;
 
 export interface Site extends TestCluster {
   /** The address of the last node, a follower, through the proxy. */
@@ -15,7 +16,8 @@ export interface Site extends TestCluster {
 }
 
 export async function openSite(options: TestClusterOptions = {}): Promise<Site> {
-  await makeConsole();
+  building ??= makeConsole();
+  await building;
   const cluster = await openTestCluster(options);
   const proxy = await startPrefixProxy(cluster.urls.at(-1)!);
   const [admin] = Object.entries(options.admins ?? {});

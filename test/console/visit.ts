@@ -19,7 +19,6 @@ const allLooks = [
   ['phone', 'light'],
   ['desktop', 'dark'],
 ] as const;
-const looks = process.env.TERCET_SCREENS === 'all' ? allLooks : allLooks.slice(0, 2);
 
 /** Chromium logs each refusal of a node, also those that the page expects and shows. */
 const refusal = /^Failed to load resource: the server responded with a status of 4\d\d/;
@@ -27,17 +26,17 @@ const refusal = /^Failed to load resource: the server responded with a status of
 /** When a node is slow, the page tries the others, whose CORS settings may keep it out. */
 const refusedProbe = /\/_session' .* blocked by CORS|ERR_FAILED \S+\/_session$/;
 
-interface Visiting extends BrowserContextOptions {
-  /** Errors that the test causes, such as `/ERR_CONNECTION/` when it kills a node. */
-  readonly expected?: RegExp;
+/** A browser profile with one tab. Tests that share one spare its start and its sign-in. */
+export interface Visitor {
+  /**
+   * Goes to the address, and watches for errors until the test ends.
+   * @param expected errors that the test causes, such as `/ERR_CONNECTION/` when it kills a node
+   */
+  open(url: string, expected?: RegExp): Promise<Page>;
+  close(): Promise<void>;
 }
 
-/** Opens the address in a browser profile of its own, which ends with the test. */
-export async function visit(
-  browser: Browser,
-  url: string,
-  { expected, ...options }: Visiting = {},
-): Promise<Page> {
+export async function newVisitor(browser: Browser, options: BrowserContextOptions = {}): Promise<Visitor> {
   const context = await browser.newContext({ viewport: screens.desktop, locale: 'en-GB', ...options });
   context.setDefaultTimeout(patienceMs);
   const errors: string[] = [];
@@ -45,25 +44,47 @@ export async function visit(
   context.on('console', (message) => {
     const text = `${message.text()} ${message.location().url}`;
     const isRefusal = (refusal.test(text) && !text.includes('/_console/')) || refusedProbe.test(text);
-    if (message.type() === 'error' && !isRefusal && !expected?.test(text)) errors.push(text);
+    if (message.type() === 'error' && !isRefusal) errors.push(text);
   });
   const page = await context.newPage();
-  onTestFinished(async ({ task }) => {
-    if (task.result?.state === 'fail' && !page.isClosed())
-      await page.screenshot({ path: pictureOf(`failed/${task.name.replace(/\W+/g, '-').slice(0, 40)}`) });
-    await context.close();
-    expect(errors).toEqual([]);
-  });
-  await page.goto(url);
-  return page;
+  return {
+    async open(url, expected) {
+      onTestFinished(async ({ task }) => {
+        if (task.result?.state === 'fail' && !page.isClosed())
+          await page.screenshot({ path: pictureOf(`failed/${task.name.replace(/\W+/g, '-').slice(0, 40)}`) });
+        expect(errors.splice(0).filter((text) => !expected?.test(text))).toEqual([]);
+      });
+      await page.goto(url);
+      return page;
+    },
+    close: () => context.close(),
+  };
+}
+
+/** Opens the address in a browser profile of its own, which ends with the test. */
+export async function visit(
+  browser: Browser,
+  url: string,
+  { expected, ...options }: BrowserContextOptions & { readonly expected?: RegExp } = {},
+): Promise<Page> {
+  const visitor = await newVisitor(browser, options);
+  onTestFinished(visitor.close);
+  return visitor.open(url, expected);
 }
 
 /**
  * Takes pictures of the page, and fails for a serious finding of axe or a page wider than its screen.
- * `TERCET_SCREENS=all` adds a wall screen and the other colour schemes.
+ * `TERCET_SCREENS=all` takes all screens and colour schemes.
  * @param name a path below dist/screenshots
+ * @param on the screens of a usual run: the desktop is light, and the others are dark
  */
-export async function inspect(page: Page, name: string): Promise<void> {
+export async function inspect(
+  page: Page,
+  name: string,
+  on: readonly (keyof typeof screens)[] = ['desktop', 'phone'],
+): Promise<void> {
+  const usualLooks = allLooks.slice(0, 3).filter(([screen]) => on.includes(screen));
+  const looks = process.env.TERCET_SCREENS === 'all' ? allLooks : usualLooks;
   if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axe.source);
   const size = page.viewportSize()!;
   for (const [screen, colorScheme] of looks) {

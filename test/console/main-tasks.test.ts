@@ -1,4 +1,4 @@
-/** The main task of each page about data. `TERCET_SCREENS=all` runs every combination of hands, way and cluster. */
+/** The main task of each page. `TERCET_SCREENS=all` runs every combination of hands, way and cluster. */
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -6,14 +6,24 @@ import { launchChromium } from '../end-to-end/chromium.ts';
 import { type Hands, handsOn } from './hands.ts';
 import { createConflict, createOrders, longNumber } from './orders.ts';
 import { openSite, type Site } from './site.ts';
-import { signIn, visit } from './visit.ts';
+import { inspect, newVisitor, signIn, type Visitor } from './visit.ts';
 
 const combinations = (['mouse', 'keyboard'] as const).flatMap((by) =>
   ['directly', 'behind a prefix'].flatMap((way) =>
     ['without admins', 'signed in'].map((who) => ({ by, way, who })),
   ),
 );
-const chosen = process.env.TERCET_SCREENS === 'all' ? combinations : [combinations[0]!, combinations.at(-1)!];
+// The tests of the other files use the mouse, and go to nodes without admins directly.
+const chosen = process.env.TERCET_SCREENS === 'all' ? combinations : combinations.slice(-1);
+
+/** Each write, with steps that its client waits for. */
+const traces: readonly (readonly [strategy: string, wait: string, awaited: readonly string[]])[] = [
+  ['single-leader', 'ack=async', ['forward', 'on disk']],
+  ['single-leader', 'ack=semi-sync', ['forward', 'confirm']],
+  ['single-leader', 'ack=sync', ['forward', 'confirm']],
+  ['leaderless', 'w=3', ['confirm']],
+  ['multi-leader', '', ['on disk']],
+];
 
 let browser: Browser;
 beforeAll(async () => {
@@ -23,18 +33,23 @@ afterAll(() => browser.close());
 
 describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
   let site: Site;
+  let visitor: Visitor;
+  let hasArrived = false;
   beforeAll(async () => {
-    site = await openSite(who === 'signed in' ? { admins: { root: 'secret' } } : {});
+    const options = who === 'signed in' ? { admins: { root: 'secret' } } : {};
+    [site, visitor] = await Promise.all([openSite(options), newVisitor(browser)]);
     await createOrders(site, 'orders', by === 'mouse' ? 'leaderless' : 'multi-leader');
   });
-  afterAll(() => site.close());
+  afterAll(async () => {
+    await visitor.close();
+    await site.close();
+  });
 
-  async function open(place: string): Promise<Hands> {
-    const page = await visit(
-      browser,
-      `${way === 'directly' ? site.urls[2] : site.proxied}/_utils/#/${place}`,
-    );
-    if (who === 'signed in') await signIn(page, 'root', 'secret');
+  async function open(place: string, expected?: RegExp): Promise<Hands> {
+    const base = way === 'directly' ? site.urls[2] : site.proxied;
+    const page = await visitor.open(`${base}/${hasArrived ? '_console' : '_utils'}/#/${place}`, expected);
+    if (who === 'signed in' && !hasArrived) await signIn(page, 'root', 'secret');
+    hasArrived = true;
     return handsOn(page, by);
   }
 
@@ -144,5 +159,44 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     expect(await site.call('POST', '/_session', { name: 'Kim, 민지', password: 'sesame' })).toContain(
       '"ok":true',
     );
+  });
+
+  test('a write is traced for each strategy and each way to acknowledge, and the laboratory plays the trace', async () => {
+    for (const strategy of new Set(traces.map(([name]) => name))) {
+      await site.call('PUT', `/${strategy}?strategy=${strategy}`);
+      for (const node of [0, 1, 2])
+        await expect.poll(() => read(`/${strategy}`, node)).toContain('doc_count');
+    }
+    const { page, press, follow, type, choose, see } = await open('trace');
+    for (const [strategy, wait, awaited] of traces) {
+      await type('Database', strategy);
+      await choose('Wait for', wait);
+      const [write] = await Promise.all([page.waitForResponse(/\/trace-/), press('Write and trace')]);
+      await see(new URL(write.url()).pathname.split('/').at(-1)!);
+      await expect.poll(() => page.locator('td button:text-is("on disk")').count()).toBe(3);
+      const steps = await page.locator('tr:has(.badge) button').allTextContents();
+      expect([steps.includes('confirm'), steps], `${strategy} ${wait}`).toEqual([
+        awaited.includes('confirm'),
+        expect.arrayContaining([...awaited]),
+      ]);
+    }
+    await press('copy');
+    await page.getByRole('button', { pressed: true, name: 'copy' }).waitFor();
+    await follow('Play it in the laboratory');
+    await page.getByRole('slider').waitFor();
+  });
+
+  test('an admin changes the leader; a page that may ask no other node links to them', async () => {
+    const { page, press, follow, see } = await open('cluster', /net::ERR_|status of 50[23]|CORS policy/);
+    await press('Make leader: n2');
+    await see('May lose');
+    await press('Make leader');
+    await see('n2 leads.');
+    await site.nodes[2]!.close();
+    await see('The state of the cluster is unknown.');
+    await page.getByRole('article', { name: 'n2' }).getByText('unknown').waitFor();
+    await inspect(page, 'cluster/unreached', ['desktop']);
+    await follow('Console of n1');
+    await page.waitForURL(`${site.urls[0]}/_console/`);
   });
 });
