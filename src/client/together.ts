@@ -50,7 +50,9 @@ export class Together {
 
   /** Only for single-leader databases, whose lists keep the same promise as their reads of one document. */
   read<Doc>(database: string, id: string): Promise<Share<{ readonly doc?: Doc | null }>> {
-    const asking = { database, path: '/_all_docs', query: { include_docs: true } };
+    // Compressing a few documents takes longer than sending them within a datacenter. Browsers drop this header.
+    const headers = { 'accept-encoding': 'identity' };
+    const asking = { database, path: '/_all_docs', query: { include_docs: true }, headers };
     return this.#join(asking, 'keys', id, JSON.stringify(id));
   }
 

@@ -7,8 +7,8 @@ import type { Database, Id, Query, Rev } from '../../src/client/client.ts';
 import { pageBundle } from './page-bundle.ts';
 
 it.each([
-  ["{ connect } from './src/client/client.ts'", 9.75],
-  ["* from './src/client/client.ts'", 17.75],
+  ["{ connect } from './src/client/client.ts'", 10],
+  ["* from './src/client/client.ts'", 18],
   ["* from './src/client/react.ts'", 0.5],
 ])('%s is at most %d KB gzipped', (names, kilobytes) => {
   const code = pageBundle(`export ${names}`, { minify: true, format: 'esm', external: ['react'] });
