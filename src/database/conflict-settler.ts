@@ -7,6 +7,7 @@
  * rule cannot settle stays until the document changes.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ResolvableLeaf, ResolverRule } from '../document/resolve.ts';
 import { settleLeaves } from '../document/resolve.ts';
 import { generationMax, generationOf, type Revision } from '../document/revision.ts';
@@ -110,19 +111,33 @@ export class ConflictSettler {
     }
   }
 
-  #settleOne(id: string, rule: ResolverRule): Promise<void> {
-    return this.#host.rework(id, (turn) => settleInTurn(turn, id, rule, this.#host.settings()));
+  /** A try with long texts takes a good part of a second, so other work runs between two tries. */
+  async #settleOne(id: string, rule: ResolverRule): Promise<void> {
+    for (let choice = 0; !this.#isStopped; choice++) {
+      let isOver = true;
+      await this.#host.rework(id, (turn) => {
+        isOver = settleInTurn(turn, id, { choice, rule }, this.#host.settings());
+      });
+      if (isOver) return;
+      await nextTurn();
+    }
   }
 }
 
-function settleInTurn(turn: Turn, id: string, rule: ResolverRule, settings: ApplySettings): void {
+/** Tries one choice of sides. Returns false if that has changed nothing, and a further choice is left. */
+function settleInTurn(
+  turn: Turn,
+  id: string,
+  { choice, rule }: { readonly choice: number; readonly rule: ResolverRule },
+  settings: ApplySettings,
+): boolean {
   const head = turn.head(id);
-  if (head === undefined) return;
-  const leaves = someSides(turn, head);
+  if (head === undefined) return true;
+  const all = someSides(turn, head);
   // A revision of the last generation cannot have a child.
-  if (leaves.length < 2 || leaves.some(({ revision }) => generationOf(revision) >= generationMax)) return;
-  for (const some of rule === 'text' ? choicesOfSides(leaves) : [leaves])
-    if (settleSides(turn, head, { leaves: some, rule }, settings)) return;
+  if (all.length < 2 || all.some(({ revision }) => generationOf(revision) >= generationMax)) return true;
+  const [leaves, next] = (rule === 'text' ? choicesOfSides(all) : [all]).slice(choice);
+  return leaves === undefined || settleSides(turn, head, { leaves, rule }, settings) || next === undefined;
 }
 
 /** Returns whether the document has changed. It then comes again, if it has further sides. */
