@@ -53,3 +53,13 @@ it.each([
   );
   expect(clashes).toEqual([]);
 });
+
+it('notes a clash in a text of very many lines', () => {
+  const before = Array.from({ length: 25_000 }, (_, line) => `line ${line}`).join('\n');
+  const { clashes } = meet(
+    before,
+    (text) => text.insert(0, 'a '),
+    (text) => text.insert(4, 's'),
+  );
+  expect(clashes).toEqual([{ sides: ['a line 0', 'lines 0'] }]);
+});

@@ -7,18 +7,17 @@
  *     note     {"sides": ["Lunch at one", "Lunch at two"]}
  */
 
-import { diff } from 'lib0/diff/patience';
 import type { Doc, Snapshot } from 'yjs';
 import { isEqualState, textWith } from './live-text.ts';
 import type { Digest } from './revision.ts';
+import { lineDifferences } from './text-differences.ts';
 import { sharedBy, writeAs } from './text-states.ts';
 
 /** The name of the map in Yjs. Its keys follow from the notes, so two nodes that find the same clash note it once. */
 const clashesName = 'clashes';
 
-/** A text with more notes is not compared any more, nor is one with more lines. */
+/** A text with more notes is not compared any more. */
 const notesMax = 100;
-const linesMax = 20_000;
 const shownLengthMax = 2_000;
 const keyLength = 16;
 const encoder = new TextEncoder();
@@ -44,38 +43,39 @@ export function noteClashes(doc: Doc, [one, other]: readonly [Snapshot, Snapshot
   const shared = sharedBy(one, other);
   if (isEqualState(shared, one) || isEqualState(shared, other)) return;
   if (doc.getMap(clashesName).size >= notesMax) return;
-  const [before, ...sides] = [shared, one, other].map((state) => textWith(doc, state).split(/\r?\n/));
-  if (before === undefined || sides.some(({ length }) => length > linesMax)) return;
-  addClashes(doc, clashingLines(before, sides), digest);
+  // The last line gets an end, too, so that a line behind it does not change it.
+  const textOf = (state: Snapshot) => `${textWith(doc, state).replaceAll('\r\n', '\n')}\n`;
+  addClashes(doc, clashingLines(textOf(shared), [one, other].map(textOf)), digest);
 }
 
 export function addClashes(doc: Doc, clashes: Iterable<Clash>, digest: Digest): void {
   const notes = doc.getMap<Clash>(clashesName);
   for (const clash of clashes) {
+    if (notes.size >= notesMax) return;
     const key = digest(encoder.encode(JSON.stringify(clash)));
     const name = key.slice(0, keyLength);
-    if (notes.size < notesMax && !notes.has(name)) writeAs(doc, key, () => notes.set(name, clash));
+    if (!notes.has(name)) writeAs(doc, key, () => notes.set(name, clash));
   }
 }
 
-/** A change of one side: lines of the earlier text from `from` up to `to`, and what is there instead. */
+/** A change of one side: whole lines of the earlier text from `from` up to `to`, and what is there instead. */
 interface Hunk {
   readonly side: number;
   readonly from: number;
   readonly to: number;
-  readonly lines: readonly string[];
+  readonly lines: string;
 }
 
-function clashingLines(before: readonly string[], sides: readonly (readonly string[])[]): readonly Clash[] {
-  const hunks = sides.flatMap((lines, side) =>
-    diff([...before], [...lines]).map(
+function clashingLines(before: string, sides: readonly string[]): readonly Clash[] {
+  const hunks = sides.flatMap((text, side) =>
+    lineDifferences(before, text).map(
       ({ index, insert, remove }): Hunk => ({ side, from: index, to: index + remove.length, lines: insert }),
     ),
   );
   return grouped(hunks.toSorted((a, b) => a.from - b.from || a.to - b.to)).flatMap((group) => {
     // Lines that are only added stand beside each other.
     if (new Set(group.filter(({ from, to }) => to > from).map(({ side }) => side)).size < 2) return [];
-    const [from, to] = [group[0]!.from, Math.max(...group.map((hunk) => hunk.to))];
+    const [from, to] = [group[0]!.from, group.reduce((end, hunk) => Math.max(end, hunk.to), 0)];
     const shown = sides.map((_, side) => {
       const own = group.filter((hunk) => hunk.side === side);
       return shortened(applied(before, own, { from, to }));
@@ -97,20 +97,19 @@ function grouped(hunks: readonly Hunk[]): readonly (readonly Hunk[])[] {
 }
 
 function applied(
-  before: readonly string[],
+  before: string,
   hunks: readonly Hunk[],
   { from, to }: { readonly from: number; readonly to: number },
-): readonly string[] {
-  const lines: string[] = [];
-  let at = from;
+): string {
+  let [lines, at] = ['', from];
   for (const hunk of hunks) {
-    lines.push(...before.slice(at, hunk.from), ...hunk.lines);
+    lines += before.slice(at, hunk.from) + hunk.lines;
     at = hunk.to;
   }
-  return [...lines, ...before.slice(at, to)];
+  return lines + before.slice(at, to);
 }
 
-function shortened(lines: readonly string[]): string {
-  const text = lines.join('\n');
+function shortened(lines: string): string {
+  const text = lines.slice(0, -1);
   return text.length > shownLengthMax ? `${text.slice(0, shownLengthMax)}…` : text;
 }
