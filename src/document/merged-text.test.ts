@@ -97,12 +97,13 @@ it('the conflict stays when the sides have the same new word in different places
 
 /** `TERCET_MERGE_SEEDS=1000` tries more stories. */
 const seeds = Number(process.env.TERCET_MERGE_SEEDS ?? 15);
+const busy = { changesMax: 3, devices: 3 };
 
 it('every merge of merges is right or leaves the conflict, and the nodes come to an end', {
   timeout: 30_000 + seeds * 1_000,
 }, () => {
   const ends = Array.from({ length: seeds }, (_, seed) => {
-    const story = new MergeStory(seed);
+    const story = new MergeStory(seed, seed % 3 === 0 ? busy : {});
     const end = story.play();
     expect(story.wrong, `seed ${seed}`).toEqual([]);
     return end;
@@ -126,4 +127,19 @@ it.each([
 
 it('nodes that prefer different orders of the same lines stop merging', () => {
   expect(new MergeStory(603).play()).not.toBe('endless');
+});
+
+it.each([
+  ['doubles no line that clashes, when the ancestors are gone', 800_170, busy],
+  ['joins no new word to one that only the other side has replaced', 800_543, busy],
+  [
+    'joins no words because both sides deleted one elsewhere',
+    950_192,
+    { changesMax: 2, devices: 3, steps: 36 },
+  ],
+  ['moves no word of a clashing line into a line of its own', 900_372, { changesMax: 6 }],
+])('a merge %s', (_, seed, kind) => {
+  const story = new MergeStory(seed, kind);
+  story.play();
+  expect(story.wrong).toEqual([]);
 });

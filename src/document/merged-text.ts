@@ -35,6 +35,7 @@ import {
 import { noteRounds, roundsMax, roundsOf } from './merge-rounds.ts';
 import { authorsOf, mergeEdits } from './merged-edits.ts';
 import type { Digest, Revision } from './revision.ts';
+import { linesOf } from './text-differences.ts';
 import { guessesOf, noteGuess, noteSources, sourcesOf } from './text-sources.ts';
 import { editsOfAll, sharedBy } from './text-states.ts';
 import { checkWords, hasLinesOf } from './word-counts.ts';
@@ -128,13 +129,13 @@ function rightText(doc: Doc, sides: readonly Side[], ancestry: Ancestry, digest:
   const before = ancestry.text ?? (fit ? sharedStateText(sides) : undefined);
   if (before === undefined) return undefined;
   const texts = sides.map(({ text }) => text);
-  const { hasClash, text } = mergeWords(before, texts);
+  const { clashing, hasClash, linesMax, text } = mergeWords(before, texts);
   const hasLines = merge === text || (hasClash && text === '') || hasLinesOf(merge, text);
-  if (hasClash && !hasLines) return undefined;
+  if (hasClash && (!hasLines || linesOf(merge).length > linesMax)) return undefined;
   const chosen = hasClash || (hasLines && merge.length === text.length) ? merge : text;
-  // The shared edits may end in the middle of a word, so they can confirm a merge but not correct it.
-  if (chosen !== merge && ancestry.text === undefined) return undefined;
-  const words = checkWords({ before, sides: texts, merge: chosen });
+  // The shared edits may end in the middle of a word, so they can only confirm a merge, and only in lines without a clash.
+  if ((hasClash || chosen !== merge) && ancestry.text === undefined) return undefined;
+  const words = checkWords({ before, sides: texts, merge: chosen, clashing });
   // Of two changes of the same words both stay, and the state has a note of the clash.
   return words === 'exact' || (words === 'joined' && hasClash && fit) ? chosen : undefined;
 }

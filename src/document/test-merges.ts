@@ -1,5 +1,5 @@
 /**
- * Stories for tests: three nodes and two devices change one text, hear of each other's leaves in any order, compact and merge.
+ * Stories for tests: three nodes and some devices change one text, hear of each other's leaves in any order, compact and merge.
  * Every word is written once and names its line, so the right text of each revision is known without merging any text.
  */
 
@@ -30,7 +30,6 @@ interface StoryNode {
   settled?: RevisionGraph;
 }
 
-const steps = 24;
 const roundsMax = 60;
 const bytesOf = (body: JsonObject) => new TextEncoder().encode(JSON.stringify(body));
 const parsed = (bytes: Uint8Array): JsonObject => JSON.parse(new TextDecoder().decode(bytes));
@@ -54,18 +53,25 @@ export class MergeStory {
   #draws = 0;
   #words = 10;
   readonly #seed: number;
+  readonly #changesMax: number;
+  readonly #devices: number;
+  readonly #steps: number;
 
-  constructor(seed: number) {
+  /** @param options.changesMax the most changes in one revision */
+  constructor(seed: number, { changesMax = 1, devices = 2, steps = 24 } = {}) {
     this.#seed = seed;
+    this.#changesMax = changesMax;
+    this.#devices = devices;
+    this.#steps = steps;
   }
 
   play(): 'merged' | 'conflict' | 'endless' {
     const text = [1, 2, 3, 4].map((line) => wordOf(line, 0)).join('\n');
     const first = this.#write(undefined, text, this.#below(2) === 0);
     for (const node of this.#nodes) this.#bring(node, first);
-    const devices = [first, first];
+    const devices = Array.from({ length: this.#devices }, () => first);
     const compacts = this.#below(2) === 0;
-    for (let step = 0; step < steps && this.wrong.length === 0; step++) {
+    for (let step = 0; step < this.#steps && this.wrong.length === 0; step++) {
       const [node, device] = [this.#pick(this.#nodes), this.#below(devices.length)];
       const winner = this.#written.get(liveLeaves(node)[0]!)!;
       const act = this.#pick(['put', 'edit', 'push', 'push', 'pull', 'copy', 'copy', 'compact']);
@@ -97,6 +103,12 @@ export class MergeStory {
 
   #edit(parent: Written, isByNode: boolean): Written {
     const lines = linesOf(parent.body);
+    const further = this.#changesMax > 1 ? this.#below(this.#changesMax) : 0;
+    for (let made = 0; made <= further; made++) this.#change(lines);
+    return this.#write(parent, lines.map((words) => words.join(' ')).join('\n'), isByNode);
+  }
+
+  #change(lines: string[][]): void {
     const at = this.#below(lines.length);
     const line = lines[at]!;
     const change = this.#pick(['line', 'word', 'word', 'delete word', 'delete line']);
@@ -108,7 +120,6 @@ export class MergeStory {
     else if (isEven || change === 'line') lines.splice(at + this.#below(2), 0, [wordOf(this.#words, 0)]);
     else if (change !== 'word' && later.length > 0) line.splice(line.indexOf(this.#pick(later)), 1);
     else line.splice(this.#below(line.length + 1), 0, wordOf(lineOf(line[0]), this.#words));
-    return this.#write(parent, lines.map((words) => words.join(' ')).join('\n'), isByNode);
   }
 
   #write(parent: Written | undefined, text: string, isByNode: boolean): Written {

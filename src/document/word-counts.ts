@@ -13,6 +13,8 @@ export interface MergedTexts {
   readonly before: string;
   readonly sides: readonly string[];
   readonly merge: string;
+  /** The lines of the ancestor in which the sides changed the same words. */
+  readonly clashing?: string;
 }
 
 type Counts = ReadonlyMap<string, number>;
@@ -33,7 +35,12 @@ const oddWordsMax = 300;
  * - `joined`: the same, except that new words of two sides have grown together, and no letter is missing.
  * - `wrong`: anything else, also a line that repeats a new word, which two sides then have from one change.
  */
-export function checkWords({ before, merge, sides }: MergedTexts): 'exact' | 'joined' | 'wrong' {
+export function checkWords({
+  before,
+  clashing = '',
+  merge,
+  sides,
+}: MergedTexts): 'exact' | 'joined' | 'wrong' {
   const lines = changedLines([before, merge, ...sides]);
   if (talliesOf(lines.map(countsOf)).every((tally) => tally.changes.length < 2 && addsUp(tally)))
     return 'exact';
@@ -43,7 +50,7 @@ export function checkWords({ before, merge, sides }: MergedTexts): 'exact' | 'jo
   if (repeatsInLine(byLine[1]!, byLine.slice(2).flat(), counts[0]!)) return 'wrong';
   const tallies = talliesOf(counts);
   if (tallies.every(addsUp)) return 'exact';
-  return areOnlyJoined(tallies) ? 'joined' : 'wrong';
+  return areOnlyJoined(tallies, new Set(wordsOf(clashing))) ? 'joined' : 'wrong';
 }
 
 function talliesOf(texts: readonly Counts[]): readonly Tally[] {
@@ -55,7 +62,7 @@ function talliesOf(texts: readonly Counts[]): readonly Tally[] {
 }
 
 /** Whether each word that no side wrote is new words in a row (one, two: onetwo), or an old word with the new letters of all sides. */
-function areOnlyJoined(tallies: readonly Tally[]): boolean {
+function areOnlyJoined(tallies: readonly Tally[], clashing: ReadonlySet<string>): boolean {
   const odd = tallies.filter((tally) => !addsUp(tally));
   const joined = odd
     .filter(({ changes, merged }) => changes.length === 0 && merged > 0)
@@ -65,8 +72,10 @@ function areOnlyJoined(tallies: readonly Tally[]): boolean {
     .map(({ unit }) => unit);
   if (odd.length > Math.min(oddWordsMax, joined.length + missing.length)) return false;
   const replaced = tallies
-    .filter(({ changes, merged }) => changes.length > 1 && merged < 0)
+    .filter(({ changes, merged, unit }) => changes.length > 1 && merged < 0 && clashing.has(unit))
     .slice(0, oddWordsMax);
+  // Words may grow together only where the sides have replaced the same one.
+  if (joined.length > replaced.length) return false;
   const isJoined = (word: string) => {
     const parts = missing.filter((part) => hasLettersOf(word, part));
     const isRow = parts.reduce((rest, part) => rest.replace(part, ''), word) === '';

@@ -25,6 +25,10 @@ export interface WordMerge {
   readonly text: string;
   /** Whether two sides changed the same words in different ways. */
   readonly hasClash: boolean;
+  /** The lines of the ancestor in which they did. */
+  readonly clashing: string;
+  /** The most lines that a right merge can have, with those that clash. */
+  readonly linesMax: number;
 }
 
 /** What the sides made of one line of the ancestor. */
@@ -42,17 +46,29 @@ export function mergeWords(before: string, sides: readonly string[]): WordMerge 
     before + end,
     sides.map((side) => side + end),
   );
-  let [text, place, hasClash] = ['', 0, false];
+  let [text, clashing, place, openLines] = ['', '', 0, 0];
   let replaced: string | undefined;
   for (const line of [...linesOf(before + end), '']) {
     const { added = [], versions = [] } = changes.get(place) ?? {};
-    const parts = [mergeAdded(added, replaced), mergeLine(line, versions)];
-    text += parts.join('');
-    hasClash ||= parts.includes(undefined);
+    const [newLines, merged] = [mergeAdded(added, replaced), mergeLine(line, versions)];
+    text += (newLines ?? '') + (merged ?? '');
+    if (newLines === undefined) {
+      clashing += replaced ?? '';
+      openLines += added.flatMap(linesOf).length;
+    }
+    if (merged === undefined) {
+      clashing += line;
+      openLines += 1;
+    }
     replaced = versions.filter((version) => version === '').length > 1 ? line : undefined;
     place += line.length;
   }
-  return { text: text.endsWith(end) ? text.slice(0, -end.length) : text, hasClash };
+  return {
+    text: text.endsWith(end) ? text.slice(0, -end.length) : text,
+    hasClash: openLines > 0,
+    clashing,
+    linesMax: linesOf(text).length + openLines,
+  };
 }
 
 /** The key is the place at which a line begins in the ancestor. */
