@@ -48,6 +48,8 @@ export interface Shared {
   readonly together: Together;
 }
 
+type Named = { readonly _id?: Id; readonly _rev?: unknown };
+
 export class DatabaseClient<Body extends object> {
   /** Equal for the same database of the same client, for caches and lists of dependencies. */
   readonly key: string;
@@ -310,7 +312,7 @@ export class DatabaseClient<Body extends object> {
     return this.#target.calls.mayShare && Object.keys(options).length === 0;
   }
 
-  async #writeOne(asking: Asking, document: Partial<Stored>, options: WriteOptions): Promise<Written> {
+  async #writeOne(asking: Asking, document: Named, options: WriteOptions): Promise<Written> {
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     if (!this.#mayShare(options) || !isPlain(document) || document._rev !== undefined)
       return this.#write({ ...asking, body: document }, options);

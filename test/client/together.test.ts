@@ -93,6 +93,7 @@ it('fails only the bad document, also after a lost answer', async () => {
 it('stores documents under their ids although their JSON has none', async () => {
   const { notes } = await opened({});
   class Note {
+    [member: string]: unknown;
     get _id() {
       return 'a';
     }
