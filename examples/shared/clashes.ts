@@ -8,7 +8,7 @@
 
 import type { Conflict, DeviceDatabase } from 'tercet/device';
 import type { Edited } from './collection.ts';
-import { latestEdit } from './person.ts';
+import { editsIn } from './person.ts';
 
 export interface Clash<T> extends Conflict<Edited<T>> {
   /** The fields that several sides changed to different values. */
@@ -22,7 +22,7 @@ export async function clashOf<T>(
   conflict: Conflict<Edited<T>>,
 ): Promise<Clash<T>> {
   const documents = conflict.sides.map(({ document }) => document);
-  const edits = documents.flatMap(({ edited }) => Object.entries(edited ?? {}));
+  const edits = documents.flatMap(({ edited }) => editsIn(edited));
   const edited = Object.fromEntries(edits.toSorted(([, one], [, other]) => one.at.localeCompare(other.at)));
   const texts =
     documents.some((document) => 'text' in document) && (await import('tercet/text')).mergeTexts(conflict);
@@ -37,14 +37,25 @@ export async function clashOf<T>(
   return {
     ...conflict,
     sides: conflict.sides.map((side) => {
-      const edit = latestEdit(side.document.edited);
-      return { ...side, user: edit?.by || side.user, time: edit?.at ?? side.time };
+      const others = documents.filter((document) => document !== side.document);
+      const apart = editsMissingIn(others, side.document);
+      // Both sides may come from one device.
+      const own = apart.length > 0 ? apart : editsMissingIn([conflict.ancestor], side.document);
+      const names = [...new Set(own.map(({ by }) => by).filter(Boolean))].join(', ');
+      return { ...side, user: names || side.user, time: own.at(-1)?.at ?? side.time };
     }),
     // The state of Yjs goes with the chosen text.
     fields: [...outcomes[0]!.keys()].filter((field) => field !== 'yjs' && dependsOnChoice(field)),
     settle: (chosen) =>
       database.settle(conflict, { merged: { ...(Object.fromEntries(fieldsWith(chosen)) as T), ...settled } }),
   };
+}
+
+/** The latest edit of a side does not tell its author: the side may have merged a later edit of the other person. */
+function editsMissingIn(others: readonly (Edited<unknown> | undefined)[], { edited }: Edited<unknown>) {
+  return editsIn(edited)
+    .filter(([device, { at }]) => others.every((other) => at > (other?.edited?.[device]?.at ?? '')))
+    .map(([, edit]) => edit);
 }
 
 /** Merges objects member by member, as the nodes do. Where they would give up, the chosen value counts. */

@@ -37,10 +37,11 @@ export function openCollection<T extends object>(name: string, options: Database
       conflicts.value = clashes.filter(({ fields }) => fields.length > 0);
       for (const { id, fields, sides, settle } of clashes) {
         if (fields.length > 0 || database.sync.refused.some((refused) => refused.id === id)) continue;
-        // Only the notes of who edited differ. If another side has come meanwhile, the next round has it.
-        await settle(sides[0]!.document).catch(
-          (error) => error instanceof ConflictError || reportError(error),
-        );
+        const { document } = sides[0]!;
+        // A node would refuse a reader's merge, and the reader would be told of a change that they never made.
+        if (!(await database.mayWrite(document)).allowed) continue;
+        // No person has to decide. If another side has come meanwhile, the next round has it.
+        await settle(document).catch((error) => error instanceof ConflictError || reportError(error));
       }
     }
   }

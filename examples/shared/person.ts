@@ -4,7 +4,12 @@ import { signal } from '@preact/signals';
 import { user } from './device.ts';
 
 /** The latest edit of each device: device → who and when. Devices change different members, so these merge by themselves. */
-export type Edits = Readonly<Record<string, { readonly by: string; readonly at: string }>>;
+export type Edits = Readonly<Record<string, Edit>>;
+
+interface Edit {
+  readonly by: string;
+  readonly at: string;
+}
 
 const deviceKey = 'device';
 const nameKey = 'name';
@@ -27,11 +32,19 @@ export function newId(): string {
 }
 
 export function withEdit(edits: Edits | undefined): Edits {
-  return { ...edits, [device]: { by: personName.value, at: new Date().toISOString() } };
+  return {
+    ...Object.fromEntries(editsIn(edits)),
+    [device]: { by: personName.value, at: new Date().toISOString() },
+  };
 }
 
-export function latestEdit(edits: Edits | undefined): { device: string; by: string; at: string } | undefined {
+/** Oldest first. Another program may use the name `edited` for something else. */
+export function editsIn(edits: Edits | undefined): readonly (readonly [device: string, edit: Edit])[] {
   return Object.entries(edits ?? {})
-    .map(([id, edit]) => ({ device: id, ...edit }))
-    .toSorted((one, other) => other.at.localeCompare(one.at))[0];
+    .filter(([, edit]) => typeof edit?.at === 'string')
+    .sort(([, one], [, other]) => one.at.localeCompare(other.at));
+}
+
+export function latestEdit(edits: Edits | undefined): Edit | undefined {
+  return editsIn(edits).at(-1)?.[1];
 }
