@@ -9,6 +9,7 @@ import {
   addDays,
   addMinutes,
   convert,
+  dayMinutes,
   dayOf,
   endsOf,
   isAllDay,
@@ -36,6 +37,16 @@ export const valueIn = (component: Component, name: string) =>
 export const isCancelled = (component: Component) => /CANCELLED/i.test(valueIn(component, 'status'));
 const timeIn = (zone: string | undefined, moment: Moment) =>
   convert(moment.time, { from: moment.zone, to: zone });
+
+/**
+ * The day that a file means for an event of whole days. Outlook gives the writer's midnight in UTC, and Apple the last minute of
+ * the writer's day. The file does not name the writer's zone, and nearly all zones are between 10 hours behind UTC and 13 ahead.
+ */
+function wholeDayOf({ time, zone }: Moment): string {
+  if (zone !== 'UTC') return dayOf(time);
+  const midnight = time.endsWith('9') ? addMinutes(time, 1 - dayMinutes) : time;
+  return dayOf(addMinutes(midnight, 13 * 60));
+}
 
 /** @throws Error */
 export function readEvent(main: Component, changed: readonly Component[], zones: Zones): CalendarEvent {
@@ -83,7 +94,7 @@ function timesOf(component: Component, zones: Zones): Pick<Details, 'when' | 'zo
     : addMinutes(start.time, minutesOf(valueIn(component, 'duration') || 'PT0S'));
   if (isAllDay(start.time) || /TRUE/i.test(valueIn(component, 'x-microsoft-cdo-alldayevent'))) {
     // The file names the first day after the event.
-    const [first, last] = [dayOf(start.time), addDays(dayOf(end), -1)];
+    const [first, last] = [wholeDayOf(start), addDays(wholeDayOf({ time: end, zone: start.zone }), -1)];
     return { when: `${first}/${last < first ? first : last}` };
   }
   const last = isAllDay(end) ? `${end}T00:00` : end;
@@ -136,7 +147,7 @@ function ruleOf(component: Component, { when, zone }: Details): string | undefin
     rule = withParts(rule, { BYDAY: `${BYSETPOS}${BYDAY}`, BYSETPOS: '' });
   }
   if (UNTIL) {
-    const until = timeIn(zone, momentOf(UNTIL));
+    const until = isAllDay(when) ? wholeDayOf(momentOf(UNTIL)) : timeIn(zone, momentOf(UNTIL));
     const isBeforeStart = !isAllDay(until) && until.slice(10) < start.slice(10);
     rule = endingOn(rule, addDays(dayOf(until), isBeforeStart ? -1 : 0));
   }
@@ -153,11 +164,13 @@ function exceptionsOf(
 ): Exceptions {
   const exceptions: Record<string, Exceptions[string]> = {};
   const times = (component: Component, name: string) =>
-    momentsOf(component, name, zones).map((moment) => timeIn(series.zone, moment));
+    momentsOf(component, name, zones).map((moment) =>
+      isAllDay(series.when) ? wholeDayOf(moment) : timeIn(series.zone, moment),
+    );
   const keyOf = (time: string) => (time in exceptions ? time : dayOf(time));
   for (const time of times(main, 'rdate')) {
     const day = dayOf(time);
-    const when = movedTo(series.when, isAllDay(series.when) ? day : time);
+    const when = movedTo(series.when, time);
     if (when !== movedTo(series.when, day)) exceptions[time] = { when };
     else if (!isRuleDay(series, day)) exceptions[day] = {};
   }

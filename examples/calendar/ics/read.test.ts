@@ -126,6 +126,26 @@ test.each([
   expect(await agendaOf(written.replace(/TZID[:=]/g, '$&Own'))).toEqual(agenda);
 });
 
+test.each([
+  ['Outlook in Seoul', '20270317T150000Z', '20270310T150000Z'],
+  ['Outlook in Chicago', '20270318T050000Z', '20270311T060000Z'],
+  ['Apple in Seoul', '20270318T145959Z', '20270311'],
+  ['Apple in Chicago', '20270319T045959Z', '20270311'],
+])('a series of whole days keeps its days when %s gives midnight in UTC', async (_, until, left) => {
+  const lines = [
+    'DTSTART;VALUE=DATE:20270304',
+    `RRULE:FREQ=WEEKLY;BYDAY=TH,FR;UNTIL=${until}`,
+    `EXDATE:${left}`,
+  ];
+  const days = ['03-04', '03-05', '03-12', '03-18'].map((day) => `${day}/${day}`);
+  expect(await agendaOf(fileOf(block('VEVENT', ...lines)))).toEqual(days);
+});
+
+test('a whole day that Outlook gives in UTC stays on its day', async () => {
+  const lines = ['DTSTART:20270430T150000Z', 'DTEND:20270501T150000Z', 'X-MICROSOFT-CDO-ALLDAYEVENT:TRUE'];
+  expect(await agendaOf(fileOf(block('VEVENT', ...lines)))).toEqual(['05-01/05-01']);
+});
+
 const bytes = Buffer.from(google);
 const inLetter = bytes.indexOf('수') + 1;
 
