@@ -41,13 +41,19 @@ export function daysOf(rule: string | undefined, start: string, [first, last]: D
   if (start > last) return [];
   const days = start >= first ? [start] : [];
   if (!rule || (lastDayOf(rule) ?? last) < first) return days;
+  const { COUNT } = partsOf(rule);
+  // The library counts only the days that the rule chooses.
+  const isStartExtra = Number(COUNT) > 0 && chosenDays(rule, start, [start, start]).length === 0;
+  if (isStartExtra && COUNT === '1') return days;
+  const rest = isStartExtra ? withParts(rule, { COUNT: String(Number(COUNT) - 1) }) : rule;
+  return [...new Set([...days, ...chosenDays(rest, start, [first, last])])];
+}
+
+function chosenDays(rule: string, start: string, [first, last]: Days): readonly string[] {
   const rruleString = `DTSTART;VALUE=DATE:${start.replaceAll('-', '')}\nRRULE:${rule}`;
-  const found = new RRuleTemporal({ rruleString, tzid: 'UTC' }).between(
-    new Date(first),
-    new Date(last),
-    true,
-  );
-  return [...new Set([...days, ...found.map((time) => time.toPlainDate().toString())])];
+  return new RRuleTemporal({ rruleString, tzid: 'UTC' })
+    .between(new Date(first), new Date(last), true)
+    .map((time) => time.toPlainDate().toString());
 }
 
 /** The names of a day within its month: `4FR` for the fourth Friday, and `-1FR` if that is the last one. */

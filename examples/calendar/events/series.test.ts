@@ -38,6 +38,12 @@ test('a series comes on the day that lacks its hour', () => {
   );
 });
 
+test('a start on another weekday than those of the rule is one of its times', () => {
+  expect(seen([{ ...choir, repeat: 'FREQ=WEEKLY;BYDAY=TU,TH;COUNT=3', exceptions: {} }])).toBe(
+    '03-01T20:00 Choir, 03-02T20:00 Choir, 03-04T20:00 Choir',
+  );
+});
+
 test('a day shows what began earlier or was moved to it, but not what ended at its midnight', () => {
   const events: CalendarEvent[] = [
     { kind: 'event', title: 'Camp', when: '1990-05-20T10:00/1990-06-02T10:00', repeat: 'FREQ=YEARLY' },
