@@ -11,7 +11,7 @@ import type { Plugin, Rolldown } from 'vite';
 const root = join(import.meta.dirname, '..');
 const template = join(import.meta.dirname, 'service-worker.js');
 /** The browser finds these by their names beside the page. */
-const named = ['icon.svg', 'manifest.webmanifest'];
+const named = ['icon.svg', 'icon.png', 'manifest.webmanifest'];
 
 export function offlineFiles(apps: readonly string[]): Plugin {
   return {
@@ -24,7 +24,7 @@ export function offlineFiles(apps: readonly string[]): Plugin {
           this.emitFile({
             type: 'asset',
             fileName: `${app}/${name}`,
-            source: readFileSync(join(root, app, name), 'utf8'),
+            source: readFileSync(join(root, app, name)),
           });
         }
         const files = [...filesOf(app, bundle)].sort();

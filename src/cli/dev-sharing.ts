@@ -66,7 +66,7 @@ function answer(request: IncomingMessage, response: ServerResponse, sharing: Sha
     return;
   }
   // Browsers ask for an app's manifest and icon without cookies.
-  const isPublic = /^\/[\w-]+\/(manifest\.webmanifest|icon\.svg)$/.test(path);
+  const isPublic = /^\/[\w-]+\/(manifest\.webmanifest|icon\.(svg|png))$/.test(path);
   if (!isPublic && !isInvited(request, key)) {
     response.writeHead(403, { 'Content-Type': 'text/plain; charset=utf-8' }).end(uninvited);
     return;
