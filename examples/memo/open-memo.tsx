@@ -10,6 +10,7 @@ import { type OpenText, useText } from '../shared/text/open-text.ts';
 import { TextNotices } from '../shared/text/text-notices.tsx';
 import { moveToTrash } from '../shared/text/trash.ts';
 import { checklist, toggleChecklist } from './checklist.ts';
+import { links } from './links.ts';
 import { colours, hasPrivate, isPrivate, type Memo, move, shared } from './memos.ts';
 import { words } from './words.ts';
 
@@ -65,7 +66,7 @@ export function OpenMemo({ collection, id }: { collection: Collection<Memo>; id:
           hint={words().hint}
           isReadOnly={isReadOnly}
           takesFocus={memo === undefined}
-          extension={checklist}
+          extension={[checklist, links]}
         />
       )}
       {!isReadOnly && !showsHistory && <Colours open={open} />}

@@ -2,6 +2,7 @@
 
 import MarkdownIt from 'markdown-it';
 import { linkTo } from '../shared/address.ts';
+import { inNewTab } from '../shared/web-links.ts';
 
 interface Sources {
   readonly exists: (page: string) => boolean;
@@ -30,9 +31,14 @@ markdown.inline.ruler.before('link', 'page link', (state, isSilent) => {
   return true;
 });
 
-markdown.core.ruler.push('stored images', ({ tokens, env }) => {
-  for (const token of tokens.flatMap(({ children }) => children ?? []))
+markdown.core.ruler.push('addresses', ({ tokens, env }) => {
+  for (const token of tokens.flatMap(({ children }) => children ?? [])) {
     if (token.type === 'image') token.attrSet('src', (env as Sources).imageUrl(token.attrGet('src')!));
+    const href = token.attrGet('href') ?? '#';
+    if (/^([a-z][\w+.-]*:|\/)/i.test(href)) token.attrs!.push(...Object.entries(inNewTab));
+    // `[words](Name)` means a page, too.
+    else if (!href.startsWith('#')) token.attrSet('href', `#${href}`);
+  }
 });
 
 /** The HTML is safe: what looks like HTML in the text is shown as text. */

@@ -14,8 +14,8 @@ import { storeImage } from './images.ts';
 import { words } from './words.ts';
 
 const look = HighlightStyle.define([
-  { tag: tags.heading, fontWeight: '700', fontSize: '1.15em' },
-  { tag: tags.strong, fontWeight: '700' },
+  { tag: [tags.heading1, tags.heading2, tags.heading3], fontWeight: '700', fontSize: '1.15em' },
+  { tag: [tags.heading, tags.strong], fontWeight: '700' },
   { tag: tags.emphasis, fontStyle: 'italic' },
   { tag: [tags.link, tags.url], color: 'var(--accent)' },
   { tag: [tags.processingInstruction, tags.monospace, tags.quote], color: 'var(--quiet)' },

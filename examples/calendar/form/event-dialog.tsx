@@ -6,6 +6,7 @@ import { usePermission } from '../../shared/collection.ts';
 import { Dialog } from '../../shared/dialog.tsx';
 import { ReadOnly } from '../../shared/notices.tsx';
 import { toast } from '../../shared/toast.tsx';
+import { inNewTab, webLink } from '../../shared/web-links.ts';
 import { chooseDay } from '../agenda.ts';
 import { calendar, isStored, removeEvent, saveEvent } from '../database.ts';
 import { type Colour, differences } from '../events/event.ts';
@@ -18,6 +19,9 @@ import { Choice, Input } from './fields.tsx';
 import { type Form, forget, keep, openForm, show, unsavedForms } from './forms.ts';
 import { RepeatFields } from './repeat-fields.tsx';
 import { ReminderFields, WhenFields } from './time-fields.tsx';
+
+/** An invitation has the link to its meeting first, and many others behind it. */
+const linksMax = 3;
 
 const valueIn = ({ event, day, changes }: Form) => ({ ...detailsOn(event, day), ...changes });
 
@@ -121,7 +125,12 @@ function Fields({ form, readOnly }: { readonly form: Form; readonly readOnly: bo
       />
       <fieldset disabled={readOnly}>
         <WhenFields value={value} onChange={change} />
-        <RepeatFields rule={ruleOf(form)} day={dayOf(value.when)} onChange={(repeat) => change({ repeat })} />
+        <RepeatFields
+          rule={ruleOf(form)}
+          day={dayOf(value.when)}
+          earliestEnd={form.changes.repeat && dayOf(isSeries(form.event) ? form.event.when : value.when)}
+          onChange={(repeat) => change({ repeat })}
+        />
       </fieldset>
       <Input
         readOnly={readOnly}
@@ -137,6 +146,11 @@ function Fields({ form, readOnly }: { readonly form: Form; readonly readOnly: bo
           onInput={({ currentTarget }) => change({ note: currentTarget.value })}
         />
       </label>
+      {[...new Set(`${value.place} ${value.note}`.match(webLink))].slice(0, linksMax).map((href) => (
+        <a key={href} href={href} {...inNewTab}>
+          {href}
+        </a>
+      ))}
       <fieldset disabled={readOnly}>
         <Choice
           label={words().colour}

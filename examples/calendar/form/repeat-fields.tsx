@@ -15,6 +15,8 @@ import { Choice, Input } from './fields.tsx';
 interface RepeatProps {
   readonly rule: string | undefined;
   readonly day: string;
+  /** The earliest last day that a person may choose. */
+  readonly earliestEnd: string | undefined;
   readonly onChange: (rule: string) => void;
 }
 
@@ -46,6 +48,7 @@ export function RepeatFields(props: RepeatProps) {
             />
             <Input
               type="date"
+              min={props.earliestEnd}
               max="9999-12-31"
               label={words().lastDay}
               value={lastDayOf(rule)}
