@@ -47,7 +47,7 @@ const events = computed((): readonly Item['event'][] => {
 });
 
 function asEvent(holiday: Holiday): Item['event'] {
-  const { date, days, type } = holiday;
+  const { date, days = 1, type } = holiday;
   return { kind: 'event', title: titleOf(holiday), when: `${date}/${addDays(date, days - 1)}`, type };
 }
 

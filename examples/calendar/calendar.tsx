@@ -134,6 +134,7 @@ function View({ mayWrite }: { readonly mayWrite: boolean }) {
       key={days[0]}
       items={items.value.filter(({ local }) => touches(local, days))}
       from={days[0]}
+      shownDay={days[1] >= today.value ? today.value : undefined}
       empty={calendar.isLoaded.value ? words().nothing : ''}
     />
   );

@@ -14,8 +14,11 @@ const { database } = calendar;
 
 export type StoredEvent = Stored<CalendarEvent>;
 
+const wellFormed = /^(\d{4}-\d\d-\d\d(T\d\d:[\d:.]+)?(\/|$)){1,2}$/;
+
+/** Another program may have written a time in another form. */
 export function isEvent(entry: Stored<Entry>): entry is StoredEvent {
-  return entry.kind === 'event' && typeof entry.when === 'string';
+  return entry.kind === 'event' && wellFormed.test(entry.when);
 }
 
 export function isStored(event: CalendarEvent): event is StoredEvent {

@@ -14,15 +14,17 @@ interface DayListProps {
   readonly items: readonly Item[];
   /** Events that began earlier stand under this day. */
   readonly from?: string;
+  /** The list opens at this day. */
+  readonly shownDay?: string;
   readonly empty: string;
 }
 
-export function DayList({ items, from = '', empty }: DayListProps) {
+export function DayList({ items, from = '', shownDay = '', empty }: DayListProps) {
   const days = items.map(({ local }) => (local < from ? from : dayOf(local)));
   return (
     <div class="day-list">
       {items.length === 0 && <p class="quiet">{empty}</p>}
-      <LongList items={[...items.entries()]}>
+      <LongList items={[...items.entries()]} first={days.filter((day) => day < shownDay).length}>
         {([index, item]) => (
           <li key={keyOf(item)}>
             {days[index] !== days[index - 1] && <Heading day={days[index]!} />}
