@@ -1,11 +1,15 @@
-import { expect, test } from 'vitest';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { killChromium, launchProfile } from '../end-to-end/chromium.ts';
+import { eventOf, fieldOf, inNewYork, rowsOf } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { openStage, setOffline, signIn } from './stage.ts';
 import { editorOf, press, typeAt, untilSaved } from './typing.ts';
 
 const stage = openStage({ users: ['anna', 'ben'] });
-const everythingIn = async (database: string) =>
-  JSON.stringify(await stage.request('GET', `/${database}/_all_docs?include_docs=true`));
+const { everythingIn } = stage;
 
 test('a private memo is in the own database until it is shared, and the next person at the device does not see it', async () => {
   const page = await stage.visit('memo');
@@ -46,6 +50,46 @@ test('a private memo is in the own database until it is shared, and the next per
   await expect.poll(() => everythingIn('userdb-616e6e61')).not.toContain('Gift');
 }, 60_000);
 
+test('a reader sees who wrote each side of a conflict, and the app settles nothing in the name of the reader', async () => {
+  const validate_doc_update =
+    "function (_, __, { name }) { if (name === 'ben') throw { forbidden: 'No.' }; }";
+  const rules = await stage.request('PUT', '/notes/_design/reader', { validate_doc_update });
+  onTestFinished(async () => {
+    await stage.request('DELETE', `/notes/_design/reader?rev=${(rules as { rev: string }).rev}`);
+  });
+  const at = (by: string, minute: number) => ({ [by]: { by, at: `2026-01-01T10:0${minute}:00.000Z` } });
+  const [a, b, base] = ['a', 'b', 'c'].map((digit) => digit.repeat(32));
+  const conflict = (_id: string, first: object, one: object, other: object) =>
+    [
+      [first, base],
+      [one, a, base],
+      [other, b, base],
+    ].map(([members, ...ids]) => ({
+      ...(members as object),
+      _id,
+      _rev: `${ids.length}-${ids[0]}`,
+      _revisions: { start: ids.length, ids },
+    }));
+  const docs = [
+    ...conflict('no clash', {}, { pinned: true }, { colour: 'green' }),
+    // Mina chose her colour first, and saved it after a word of Joon had arrived.
+    ...conflict(
+      'colours',
+      { edited: at('Joon', 2) },
+      { colour: 'green', edited: { ...at('Mina', 1), ...at('Joon', 2) } },
+      { colour: 'blue', edited: at('Joon', 3) },
+    ),
+  ];
+  const page = await stage.visit('memo', { user: 'ben' });
+  await page.getByText('Synced', { exact: true }).waitFor();
+  await stage.request('POST', '/notes/_bulk_docs', { docs, new_edits: false });
+  await press(page, 'Conflicts: 1');
+  const sides = page.getByRole('dialog').locator('section');
+  expect(await sides.filter({ hasText: 'Green' }).innerText()).toMatch(/^Mina /);
+  expect(await sides.filter({ hasText: 'Blue' }).innerText()).toMatch(/^Joon /);
+  await page.getByText('Synced', { exact: true }).waitFor();
+});
+
 test.each([
   { app: 'memo', database: 'notes' },
   { app: 'wiki', database: 'wiki' },
@@ -84,3 +128,65 @@ test.each([
   },
   60_000,
 );
+
+test('calendar: the words in a form outlive Escape, a closed tab, a killed browser and an expired session', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'tercet-profile-'));
+  let context = await launchProfile(directory);
+  onTestFinished(() => context.close().then(() => rm(directory, { recursive: true, maxRetries: 5 })));
+  let page = await stage.visit('calendar', { context, user: 'anna' });
+  const goOn = async (words: string) => {
+    await press(page, 'Continue');
+    await fieldOf(page, 'Title').press('End');
+    await page.keyboard.type(words);
+  };
+  await press(page, 'New event');
+  await page.keyboard.type('Fetch');
+  await page.keyboard.press('Escape');
+  await goOn(' grandma');
+  await page.close();
+  page = await stage.visit('calendar', { context });
+  await goOn(' at the station');
+  // The promise is about the words that were on the screen a second earlier.
+  await page.keyboard.type('!'.repeat(20), { delay: 50 });
+  await killChromium(context);
+  context = await launchProfile(directory);
+  await context.clearCookies();
+  page = await stage.visit('calendar', { context });
+  await goOn('\n');
+  await signIn(page, 'anna');
+  await expect.poll(() => everythingIn('calendar')).toContain('Fetch grandma at the station');
+
+  await press(page, 'New event');
+  await page.keyboard.type('Gift for grandma');
+  await press(page, 'Close');
+  await press(page, 'Settings');
+  await Promise.all([page.waitForEvent('load'), press(page, 'Sign out')]);
+  await page.getByText('No events').waitFor();
+  expect(await page.getByText('grandma').count()).toBe(0);
+}, 60_000);
+
+test('calendar: a reader is told before typing, and a crowded day draws only what fits', async () => {
+  const crowd = Array.from({ length: 500 }, (_, index) =>
+    eventOf(`Talk ${index}`, '2027-01-28T10:00/2027-01-28T11:00'),
+  );
+  await stage.admin
+    .database('calendar')
+    .bulk([
+      ...crowd,
+      { kind: 'event', title: 'Talk without a time' },
+      eventOf('Talk', '2027-01-28 10:00'),
+      eventOf('Talk', '2027-01-28T10:00/2027-01-28T11:00', { zone: 'Mars' }),
+    ]);
+  const validate_doc_update = 'function () { throw { forbidden: "Ask Mina." }; }';
+  await stage.request('PUT', '/calendar/_design/rights', { validate_doc_update });
+  const page = await stage.visit('calendar', { ...inNewYork, user: 'anna' });
+  await page.getByText('You may only read this. Ask Mina.').waitFor();
+  expect(await page.getByRole('button', { name: 'New event' }).count()).toBe(0);
+  await page.getByRole('button', { name: /January 28, 2027, 50\d events/ }).waitFor();
+  await page.locator('[data-date="2027-01-28"]').getByText('More…').click();
+  await rowsOf(page, 'Talk').first().waitFor();
+  expect(await page.getByText('Talk').count()).toBeLessThan(100);
+  await page.getByRole('searchbox').pressSequentially('talk 499');
+  await rowsOf(page, 'Talk 499').click();
+  await expect.poll(() => fieldOf(page, 'Title').isEditable()).toBe(false);
+}, 60_000);

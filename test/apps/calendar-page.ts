@@ -3,11 +3,9 @@
 import type { Page } from 'playwright-core';
 
 /** The calendar then shows the same month on each day on which the tests run. */
-export async function setClock(page: Page, time = '2027-01-11T09:00:00Z'): Promise<Page> {
-  await page.clock.setSystemTime(time);
-  await page.reload();
-  return page;
-}
+export const inNewYork = { timezoneId: 'America/New_York', time: '2027-01-11T09:00:00Z' };
+
+export const eventOf = (title: string, when: string, more = {}) => ({ kind: 'event', title, when, ...more });
 
 export const fieldOf = (page: Page, label: string) =>
   page

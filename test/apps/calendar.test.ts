@@ -1,20 +1,14 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import { killChromium, launchProfile } from '../end-to-end/chromium.ts';
-import { fieldOf, fillIn, finish, listed, rowsOf, setClock } from './calendar-page.ts';
+import { readFile } from 'node:fs/promises';
+import { beforeAll, expect, test } from 'vitest';
+import { eventOf, fillIn, finish, inNewYork, listed, rowsOf } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
-import { openStage, phone, setOffline, signIn } from './stage.ts';
+import { koreanPhone, openStage, setOffline } from './stage.ts';
 import { press } from './typing.ts';
 
-const stage = openStage({ users: ['anna', 'mina'] });
+const stage = openStage();
 const calendar = () => stage.admin.database('calendar');
-const stored = async () =>
-  JSON.stringify(await stage.request('GET', '/calendar/_all_docs?include_docs=true'));
-const inNewYork = async () =>
-  setClock(await stage.visit('calendar', { user: 'anna', timezoneId: 'America/New_York' }));
-const eventOf = (title: string, when: string, more = {}) => ({ kind: 'event', title, when, ...more });
+
+beforeAll(() => stage.request('PUT', '/calendar?strategy=multi-leader&resolver=merge').then(() => undefined));
 
 test('a series made on a phone in Seoul is changed there and in New York, offline too', async () => {
   const holiday = { kind: 'holiday', date: '2027-01-01', days: 1, type: 'public' };
@@ -25,12 +19,17 @@ test('a series made on a phone in Seoul is changed there and in New York, offlin
     eventOf('Lunch with Ben', '2027-01-11T12:30/2027-01-11T14:00', { colour: 'orange', place: 'Market' }),
     eventOf('Piano', '2027-01-06T16:00/2027-01-06T17:00', { colour: 'purple', repeat: 'FREQ=WEEKLY' }),
   ]);
-  const seoul = { user: 'mina', timezoneId: 'Asia/Seoul', locale: 'ko-KR', viewport: phone, hasTouch: true };
-  const [anna, mina] = await Promise.all([inNewYork(), stage.visit('calendar', seoul).then(setClock)]);
+  const [anna, mina] = await Promise.all([
+    stage.visit('calendar', { ...inNewYork, name: 'anna' }),
+    stage.visit('calendar', { ...koreanPhone, name: 'mina', timezoneId: 'Asia/Seoul', time: inNewYork.time }),
+  ]);
   await press(mina, '새 일정');
   await mina.keyboard.type('Choir');
   await fillIn(mina, { 시작: '2027-01-04T20:00', 반복: '매주', 알림: '10분 전' });
   await mina.locator('summary').tap();
+  await fillIn(mina, { '반복 종료일': '2027-01-03' });
+  expect(await mina.locator('form.event input:invalid').count()).toBe(1);
+  await fillIn(mina, { '반복 종료일': '' });
   expect(await inspect(mina, 'calendar/form')).toEqual([]);
   await finish(mina, '저장');
   await mina.getByRole('button', { name: /1월 11일/ }).tap();
@@ -76,7 +75,11 @@ test('a series made on a phone in Seoul is changed there and in New York, offlin
 }, 120_000);
 
 test('an imported event comes once, reminds, can be dragged, and goes out again', async () => {
-  const page = await inNewYork();
+  const page = await stage.visit('calendar', {
+    ...inNewYork,
+    serviceWorkers: 'allow',
+    permissions: ['notifications'],
+  });
   const lines =
     'BEGIN:VCALENDAR BEGIN:VEVENT UID:a/1 SUMMARY:<b>Dentist DTSTART:20270112T150000Z DURATION:PT1H BEGIN:VALARM TRIGGER:-PT10M END:VALARM END:VEVENT END:VCALENDAR';
   const choose = (text: string) =>
@@ -88,8 +91,10 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
     await choose(text.replaceAll(' ', '\r\n'));
     await page.getByText(text === lines ? 'Imported: 1 of 1' : 'This is a ZIP file').waitFor();
   }
-  await page.context().grantPermissions(['notifications']);
-  await setClock(page, '2027-01-12T14:49:58Z');
+  await press(page, 'Close');
+  expect(await page.getByRole('alert').count()).toBe(0);
+  await page.clock.setSystemTime('2027-01-12T14:49:30Z');
+  await page.clock.fastForward('01:00');
   await page.getByRole('alert').getByText('<b>Dentist').waitFor();
   const notified =
     'navigator.serviceWorker.ready.then((worker) => worker.getNotifications()).then((all) => all.map(({ title }) => title))';
@@ -98,69 +103,10 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   await page
     .locator('.fc-event', { hasText: 'Dentist' })
     .dragTo(page.locator('[data-date="2027-01-14"]'), { steps: 4 });
-  await expect.poll(stored).toContain('2027-01-14T10:00/2027-01-14T11:00');
+  await expect.poll(() => stage.everythingIn('calendar')).toContain('2027-01-14T10:00/2027-01-14T11:00');
   await press(page, 'Settings');
   const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Export .ics')]);
   expect(await readFile(await download.path(), 'utf8')).toContain(
     'DTSTART;TZID=America/New_York:20270114T100000',
   );
-}, 60_000);
-
-test('the words in a form outlive Escape, a closed tab, a killed browser and an expired session', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'tercet-profile-'));
-  let context = await launchProfile(directory);
-  onTestFinished(() => context.close().then(() => rm(directory, { recursive: true, maxRetries: 5 })));
-  let page = await stage.visit('calendar', { context, user: 'anna' });
-  const goOn = async (words: string) => {
-    await press(page, 'Continue');
-    await fieldOf(page, 'Title').press('End');
-    await page.keyboard.type(words);
-  };
-  await press(page, 'New event');
-  await page.keyboard.type('Fetch');
-  await page.keyboard.press('Escape');
-  await goOn(' grandma');
-  await page.close();
-  page = await stage.visit('calendar', { context });
-  await goOn(' at the station');
-  // The promise is about the words that were on the screen a second earlier.
-  await page.keyboard.type('!'.repeat(20), { delay: 50 });
-  await killChromium(context);
-  context = await launchProfile(directory);
-  await context.clearCookies();
-  page = await stage.visit('calendar', { context });
-  await goOn('\n');
-  await signIn(page, 'anna');
-  await expect.poll(stored).toContain('Fetch grandma at the station');
-
-  await press(page, 'New event');
-  await page.keyboard.type('Gift for grandma');
-  await press(page, 'Close');
-  await press(page, 'Settings');
-  await Promise.all([page.waitForEvent('load'), press(page, 'Sign out')]);
-  await page.getByText('No events').waitFor();
-  expect(await page.getByText('grandma').count()).toBe(0);
-}, 60_000);
-
-test('a reader of a crowded calendar is told before typing, and the page draws only what fits', async () => {
-  const crowd = Array.from({ length: 500 }, (_, index) =>
-    eventOf(`Talk ${index}`, '2027-01-28T10:00/2027-01-28T11:00'),
-  );
-  await calendar().bulk([
-    ...crowd,
-    { kind: 'event', title: 'Talk without a time' },
-    eventOf('Talk', '2027-01-28/soon'),
-  ]);
-  const validate_doc_update = 'function () { throw { forbidden: "Ask Mina." }; }';
-  await stage.request('PUT', '/calendar/_design/rights', { validate_doc_update });
-  const page = await inNewYork();
-  await page.getByText('You may only read this. Ask Mina.').waitFor();
-  expect(await page.getByRole('button', { name: 'New event' }).count()).toBe(0);
-  await page.getByRole('button', { name: /January 28, 2027, 50\d events/ }).waitFor();
-  await page.locator('[data-date="2027-01-28"]').getByText('More…').click();
-  await rowsOf(page, 'Talk').first().waitFor();
-  expect(await page.getByText('Talk').count()).toBeLessThan(100);
-  await page.getByRole('searchbox').pressSequentially('talk 499');
-  await rowsOf(page, 'Talk 499').click();
-  await expect.poll(() => fieldOf(page, 'Title').isEditable()).toBe(false);
 }, 60_000);

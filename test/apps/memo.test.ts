@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { inspect } from './inspect.ts';
-import { openStage, phone, setOffline } from './stage.ts';
+import { koreanPhone, openStage, setOffline } from './stage.ts';
 import { editorOf, onScreen, press, typeAt, untilSaved } from './typing.ts';
 
 const stage = openStage();
@@ -28,6 +28,10 @@ test('two people change a memo of release 0.3 offline: words merge, and settling
   await typeAt(ben, 'Home', 'Sunday ');
   await ben.getByRole('radio', { name: 'Blue' }).check();
   await press(ben, 'Pin');
+  await Promise.all([
+    anna.locator('.card[data-colour=green]').waitFor(),
+    ben.getByRole('img', { name: 'Pin' }).waitFor(),
+  ]);
   await setAllOffline(both, false);
   await ben.getByRole('button', { name: 'Conflicts: 1' }).waitFor();
   await press(anna, 'Conflicts: 1');
@@ -61,7 +65,7 @@ test('two people change a memo of release 0.3 offline: words merge, and settling
 test('the cursor stays at its word, and a Korean syllable stays whole, while another person types', async () => {
   await store({ _id: 'trip', text: '여행\n준비물: 끝' });
   const [mina, ben] = await Promise.all([
-    stage.visit('memo', { name: '민아', at: 'trip', locale: 'ko-KR', viewport: phone }),
+    stage.visit('memo', { ...koreanPhone, name: '민아', at: 'trip' }),
     stage.visit('memo', { name: 'Ben', at: 'trip' }),
   ]);
   for (const page of [mina, ben]) await editorOf(page).getByText('준비물').waitFor();
@@ -86,7 +90,7 @@ test('the cursor stays at its word, and a Korean syllable stays whole, while ano
 }, 60_000);
 
 test('a checklist is ticked in another tab offline, and comes back from an earlier version and from the trash', async () => {
-  const page = await stage.visit('memo', { name: '민아', locale: 'ko-KR', viewport: phone });
+  const page = await stage.visit('memo', { ...koreanPhone, name: '민아' });
   await page.getByText('동기화됨').waitFor();
   const tab = await stage.visit('memo', { context: page.context() });
   await setOffline(page, true);
@@ -125,6 +129,7 @@ test('draws only the first of 5,000 memos, more on the way down, and finds the l
   const text = 'Flour, water, salt and time. '.repeat(10);
   await store(
     ...Array.from({ length: 5_000 }, (_, at) => ({ _id: `r${at}`, title: `Recipe (${at})`, text })),
+    { _id: 'of another program', text: 'Menu: https://example.com/menu?a=1.', edited: '2027-01-01' },
   );
   const page = await stage.visit('memo');
   const cards = page.getByRole('link');
@@ -135,4 +140,7 @@ test('draws only the first of 5,000 memos, more on the way down, and finds the l
   expect(await inspect(page, 'memo/list')).toEqual([]);
   await cards.last().focus();
   await expect.poll(() => cards.count()).toBe(80);
+  await page.getByRole('searchbox').fill('menu');
+  await page.getByRole('link', { name: /^Menu/ }).click();
+  expect(await editorOf(page).getByRole('link').getAttribute('href')).toBe('https://example.com/menu?a=1');
 }, 60_000);

@@ -17,21 +17,21 @@ import { press, typeAt } from './typing.ts';
 const stage = openStage();
 const nodeList = async () =>
   (await (await fetch(`${stage.url}/nodes.json`)).json()) as { name: string; url: string }[];
-const stored = async (database: string) =>
-  JSON.stringify(await stage.request('GET', `/${database}/_all_docs?include_docs=true`));
 
 test('edits that PouchDB has not sent arrive, and merge with those made meanwhile', async () => {
   await stage.request('PUT', '/notes?strategy=multi-leader&resolver=merge');
   const notes = stage.admin.database('notes');
   await notes.bulk(['changed', 'deleted', 'untouched'].map((_id) => ({ _id, title: _id, text: '' })));
-  const page = await stage.visit('wiki');
+  const page = await stage.open();
+  await page.goto(`${stage.url}/nodes.json`);
   await page.addScriptTag({
     content: await readFile(createRequire(import.meta.url).resolve('pouchdb/dist/pouchdb.min.js'), 'utf8'),
   });
   await page.evaluate(`(async () => {
+    localStorage.device = 'phone';
     const old = new PouchDB('notes');
     await old.replicate.from('${(await nodeList())[0]!.url}/notes');
-    const edited = { [localStorage.device]: { by: 'Anna', at: new Date().toISOString() } };
+    const edited = { phone: { by: 'Anna', at: new Date().toISOString() } };
     for (const text of ['on the', 'on the train']) await old.put({ ...(await old.get('changed')), text, edited });
     const _attachments = { map: { content_type: 'text/plain', data: btoa('north') } };
     await old.put({ _id: 'new::one', title: '새 메모', edited, _attachments });
@@ -58,7 +58,7 @@ test('the start page invites a phone, which writes in all apps without a secure 
   const served = { directory: join(root, 'dist', 'examples'), nodes: await nodeList() };
   const invitation = await shareApps({ ...served, port: second, address: '127.0.0.1', key: 'c0de' });
   await serveApps({ ...served, port, invitation });
-  const page = await stage.visit('calendar', { viewport: phone });
+  const page = await stage.open({ viewport: phone });
   await page.goto(`http://127.0.0.1:${port}`);
   const link = await page.getByRole('code').innerText();
   expect(await inspect(page, 'start/page')).toEqual([]);
@@ -72,7 +72,7 @@ test('the start page invites a phone, which writes in all apps without a secure 
     await press(page, button);
     expect(await page.evaluate('isSecureContext')).toBe(false);
     await (app === 'Calendar' ? page.keyboard.type('By phone\n') : typeAt(page, 'End', 'By phone'));
-    await expect.poll(() => stored(database)).toContain('By phone');
+    await expect.poll(() => stage.everythingIn(database)).toContain('By phone');
   }
 }, 60_000);
 
@@ -93,7 +93,7 @@ test('a new version reaches a browser that caches the old page, and starts offli
   const [port] = await freePorts(1);
   await once(server.listen(port, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
-  const page = await stage.visit('calendar', { viewport: phone });
+  const page = await stage.open({ viewport: phone, serviceWorkers: 'allow' });
   await page.goto(`http://127.0.0.1:${port}/calendar/`);
   await page.waitForFunction('navigator.serviceWorker.controller');
   version = 'second';

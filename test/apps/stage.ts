@@ -14,6 +14,11 @@ import { freePorts } from '../ports.ts';
 export const phone = { width: 390, height: 780 };
 export const desktop = { width: 1200, height: 760 };
 
+/** A phone in Korean and in dark colours. Other visits are on a light desktop in English. */
+export const koreanPhone = { locale: 'ko-KR', viewport: phone, hasTouch: true, colorScheme: 'dark' } as const;
+
+/** A service worker takes processor time, so only the tests that need one allow it. */
+const usual = { locale: 'en-US', viewport: desktop, serviceWorkers: 'block' } as const;
 const password = 'secret';
 const patienceMs = Number(process.env.APPS_PATIENCE_MS ?? 20_000);
 
@@ -23,16 +28,21 @@ interface StageOptions {
   readonly users?: readonly string[];
 }
 
-interface Visit extends BrowserContextOptions {
+interface Person extends BrowserContextOptions {
   /** The name of a person who does not sign in. */
   readonly name?: string;
+  /** The page's clock starts at this time. */
+  readonly time?: string;
+  /** A profile that exists already. */
+  readonly context?: BrowserContext;
+}
+
+interface Visit extends Person {
   /** Signs in as this user. */
   readonly user?: string;
   readonly node?: string;
   /** The part of the address behind `#`. */
   readonly at?: string;
-  /** A profile that exists already. */
-  readonly context?: BrowserContext;
 }
 
 /** Call it at the top of a file. An error that a page does not catch fails the test. */
@@ -62,21 +72,26 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
     }
   }
 
-  async function visit(
-    app: string,
-    { name, user, node = 'n1', at = '', context, ...options }: Visit = {},
-  ): Promise<Page> {
-    const profile = context ?? (await browser.newContext({ locale: 'en-US', viewport: desktop, ...options }));
+  /** Gives an empty tab. */
+  async function open({ name, time, context, ...options }: Person = {}): Promise<Page> {
+    const profile = context ?? (await browser.newContext({ ...usual, ...options }));
     profile.setDefaultTimeout(patienceMs);
+    if (time !== undefined) await profile.clock.setSystemTime(time);
     if (name !== undefined)
       await profile.addInitScript(
         `globalThis.origin !== 'null' && localStorage.setItem('name', ${JSON.stringify(name)})`,
       );
     const page = await profile.newPage();
     page.on('pageerror', (error) => errors.push(error.stack ?? error.message));
+    return page;
+  }
+
+  async function visit(app: string, { user, node = 'n1', at = '', ...person }: Visit = {}): Promise<Page> {
+    const page = await open(person);
     await page.goto(`${url}/${app}/?node=${node}#${at}`);
-    // Now the browser has all files of the app.
-    await page.evaluate('navigator.serviceWorker.ready.then(() => true)');
+    // With a service worker the browser has all files of the app.
+    if (page.context().browser() !== browser || person.serviceWorkers === 'allow')
+      await page.evaluate('navigator.serviceWorker.ready.then(() => true)');
     if (user !== undefined) await Promise.all([page.waitForEvent('load'), signIn(page, user)]);
     return page;
   }
@@ -105,8 +120,12 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
   });
 
   return {
+    open,
     visit,
     request,
+    /** All documents of a database, as one text. */
+    everythingIn: async (database: string) =>
+      JSON.stringify(await request('GET', `/${database}/_all_docs?include_docs=true`)),
     get admin() {
       return admin();
     },

@@ -1,7 +1,7 @@
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { inspect } from './inspect.ts';
-import { openStage, phone, setOffline } from './stage.ts';
+import { koreanPhone, openStage, setOffline } from './stage.ts';
 import { editorOf, onScreen, press, typeAt } from './typing.ts';
 
 const stage = openStage({ nodes: 3 });
@@ -19,10 +19,11 @@ test('links follow a renamed page, and so do the words and the image that anothe
   await store({ Home: 'See [[Trip]], [[Trip|the plan]] and `[[Trip]]`.', Trip: '## 일정\r\n- 성산 일출봉' });
   const [anna, mina] = await Promise.all([
     stage.visit('wiki', { name: 'Anna' }),
-    stage.visit('wiki', { name: '민아', node: 'n2', locale: 'ko-KR', viewport: phone }),
+    stage.visit('wiki', { ...koreanPhone, name: '민아', node: 'n2', serviceWorkers: 'allow' }),
   ]);
   await linkIn(mina, 'Trip').waitFor();
   await setOffline(mina, true);
+  await mina.reload();
   await linkIn(mina, 'Trip').click();
   await mina.getByRole('heading', { name: '일정' }).waitFor();
   await press(mina, '편집');
@@ -57,6 +58,16 @@ test('links follow a renamed page, and so do the words and the image that anothe
   await press(mina, '복원');
   await expect.poll(() => anna.locator('a.missing').count()).toBe(0);
 }, 60_000);
+
+test('the words of a page stay words, and only links to the web leave the app', async () => {
+  const words = '<img src=x onerror=alert(1)> [a](javascript:alert(1))';
+  await store({ Odd: `${words} [[a"b|quote]] [plan](Meeting) https://example.com` });
+  const page = await stage.visit('wiki', { at: 'Odd' });
+  await page.getByRole('article').getByText(words).waitFor();
+  const links =
+    "[...document.querySelectorAll('.text p *')].map((each) => each.getAttribute('href') + each.target)";
+  expect(await page.evaluate(links)).toEqual(['#a%22b', '#Meeting', 'https://example.com_blank']);
+});
 
 test('two people type into a page while a node stops, and the history says who deleted and who restored', async () => {
   await store({ Meeting: 'Meet at the station. Bring cake.' });
