@@ -8,6 +8,7 @@ import { titleOf } from './describe.ts';
 import type { CalendarEvent, Details, Holiday } from './events/event.ts';
 import {
   inAnyZone,
+  isSeries,
   type Occurrence,
   occurrenceOn,
   occurrencesWithin,
@@ -55,6 +56,7 @@ export const keyOf = ({ event, day }: Item) => `${isStored(event) ? event._id : 
 export const toneOf = ({ event, colour = 'blue' }: Item) => (event.type ? `holiday ${event.type}` : colour);
 const isSame = (one: Item, other: Item) =>
   one === other || (!isStored(one.event) && keyOf(one) === keyOf(other));
+const localOf = ({ local }: Item) => local;
 const compare = (one: string, other: string) => Number(one > other) - Number(one < other);
 
 /** Another program may have written an event that makes no sense. The calendar still shows all others. */
@@ -81,7 +83,7 @@ export function itemsWithin(days: Days, isWanted = (_event: CalendarEvent) => tr
   return () => {
     const items = events.value
       // Nearly all events of a large calendar end here, after a comparison of texts.
-      .filter((event) => (event.repeat || event.exceptions || touches(event.when, near)) && isWanted(event))
+      .filter((event) => (isSeries(event) || touches(event.when, near)) && isWanted(event))
       .flatMap(remembered)
       .sort((one, other) => compare(one.local, other.local));
     if (items.length !== last.length || items.some((item, index) => !isSame(item, last[index]!)))
@@ -91,6 +93,9 @@ export function itemsWithin(days: Days, isWanted = (_event: CalendarEvent) => tr
 }
 
 const foundMax = 100;
+const searchedTime = ({ when, repeat }: CalendarEvent) => (repeat ? today.value : when);
+/** Sorting takes longer than searching, so the events are sorted once and not for each letter. */
+const inOrder = computed(() => sortedBy(events.value, searchedTime));
 
 /** One occurrence of each event with these words: the coming ones, and then the past from today backwards. */
 export function search(query: string): readonly Item[] {
@@ -109,16 +114,18 @@ export function search(query: string): readonly Item[] {
     }
     return [occurrenceOn(event, foundDay(event) ?? dayOf(event.when), deviceZone)];
   };
-  const found = events.value.filter((event) => isFound(event) || foundDay(event));
-  const nearest = nearestFirst(found, ({ when, repeat }) => (repeat ? today.value : when)).slice(0, foundMax);
-  return nearestFirst(
-    nearest.flatMap((event) => itemsOf(event, best)),
-    ({ local }) => local,
-  );
+  const found = inOrder.value.filter((event) => isFound(event) || foundDay(event));
+  const nearest = nearestFirst(found, searchedTime).slice(0, foundMax);
+  const items = nearest.flatMap((event) => itemsOf(event, best));
+  return nearestFirst(sortedBy(items, localOf), localOf);
 }
 
-function nearestFirst<T>(all: readonly T[], timeOf: (each: T) => string): readonly T[] {
-  const sorted = all.toSorted((one, other) => compare(timeOf(one), timeOf(other)));
-  const past = sorted.findLastIndex((each) => timeOf(each) < today.value) + 1;
+function sortedBy<T>(all: readonly T[], timeOf: (each: T) => string): readonly T[] {
+  return all.toSorted((one, other) => compare(timeOf(one), timeOf(other)));
+}
+
+function nearestFirst<T>(sorted: readonly T[], timeOf: (each: T) => string): readonly T[] {
+  const day = today.value;
+  const past = sorted.findLastIndex((each) => timeOf(each) < day) + 1;
   return [...sorted.slice(past), ...sorted.slice(0, past).reverse()];
 }

@@ -12,6 +12,8 @@ export type Edited<T> = T & { readonly edited?: Edits };
 export type Stored<T> = Doc<Edited<T>>;
 export type Collection<T extends object> = ReturnType<typeof openCollection<T>>;
 
+const fillingMs = 1_000;
+
 export function openCollection<T extends object>(name: string, options: DatabaseOptions<Edited<T>> = {}) {
   const { resolver = 'merge' } = options;
   const database = tercet.database<Edited<T>>(name, {
@@ -28,6 +30,9 @@ export function openCollection<T extends object>(name: string, options: Database
     for await (const all of database.live({})) {
       documents.value = all;
       isLoaded.value = true;
+      // Drawing each batch of a first sync would take longer than the sync.
+      if (database.sync.state === 'syncing' && !database.sync.isFilled)
+        await Promise.race([database.synced(), new Promise((resolve) => setTimeout(resolve, fillingMs))]);
     }
   }
 
