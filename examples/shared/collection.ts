@@ -2,7 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { ConflictError, type DatabaseOptions, type Doc } from 'tercet/device';
+import { ConflictError, type DatabaseOptions, type Doc, NoAnswerError } from 'tercet/device';
 import { type Clash, clashOf } from './clashes.ts';
 import { tercet } from './device.ts';
 import { type Edits, withEdit } from './person.ts';
@@ -32,7 +32,9 @@ export function openCollection<T extends object>(name: string, options: Database
       isLoaded.value = true;
       // Drawing each batch of a first sync would take longer than the sync.
       if (database.sync.state === 'syncing' && !database.sync.isFilled)
-        await Promise.race([database.synced(), new Promise((resolve) => setTimeout(resolve, fillingMs))]);
+        await database
+          .synced({ deadlineMs: fillingMs })
+          .catch((error) => error instanceof NoAnswerError || reportError(error));
     }
   }
 
