@@ -88,10 +88,15 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
 
   async function visit(app: string, { user, node = 'n1', at = '', ...person }: Visit = {}): Promise<Page> {
     const page = await open(person);
-    await page.goto(`${url}/${app}/?node=${node}#${at}`);
-    // With a service worker the browser has all files of the app.
-    if (page.context().browser() !== browser || person.serviceWorkers === 'allow')
-      await page.evaluate('navigator.serviceWorker.ready.then(() => true)');
+    // The app loads itself again when it learns who is signed in, so the waits must outlast a reload.
+    await page.goto(`${url}/${app}/?node=${node}#${at}`, { waitUntil: 'commit' });
+    const hasWorker = page.context().browser() !== browser || person.serviceWorkers === 'allow';
+    await page.waitForFunction(
+      `document.readyState === 'complete' && (${!hasWorker} || navigator.serviceWorker.controller !== null)`,
+      undefined,
+      { polling: 20 },
+    );
+    await page.waitForLoadState();
     if (user !== undefined) await Promise.all([page.waitForEvent('load'), signIn(page, user)]);
     return page;
   }
