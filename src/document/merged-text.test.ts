@@ -137,6 +137,7 @@ it.each([
     950_192,
     { changesMax: 2, devices: 3, steps: 36 },
   ],
+  ['joins no two words of one side', 1_950_191, { ...busy, steps: 36 }],
   ['moves no word of a clashing line into a line of its own', 900_372, { changesMax: 6 }],
 ])('a merge %s', (_, seed, kind) => {
   const story = new MergeStory(seed, kind);

@@ -25,6 +25,8 @@ interface Tally {
   /** One for each side that changed the count. */
   readonly changes: readonly number[];
   readonly merged: number;
+  /** The place of the first side that raised the count; -1 if none did. */
+  readonly writer: number;
 }
 
 /** Joined words are compared with each other, so their number is limited. */
@@ -57,7 +59,9 @@ function talliesOf(texts: readonly Counts[]): readonly Tally[] {
   const [before, merge, ...sides] = texts;
   return [...new Set(texts.flatMap((text) => [...text.keys()]))].map((unit) => {
     const changeIn = (text: Counts) => (text.get(unit) ?? 0) - (before!.get(unit) ?? 0);
-    return { unit, changes: sides.map(changeIn).filter((change) => change !== 0), merged: changeIn(merge!) };
+    const bySide = sides.map(changeIn);
+    const writer = bySide.findIndex((change) => change > 0);
+    return { unit, changes: bySide.filter((change) => change !== 0), merged: changeIn(merge!), writer };
   });
 }
 
@@ -67,9 +71,9 @@ function areOnlyJoined(tallies: readonly Tally[], clashing: ReadonlySet<string>)
   const joined = odd
     .filter(({ changes, merged }) => changes.length === 0 && merged > 0)
     .map(({ unit }) => unit);
-  const missing = odd
-    .filter(({ changes, merged }) => merged >= 0 && changes.some((change) => change > merged))
-    .map(({ unit }) => unit);
+  const missing = odd.filter(
+    ({ changes, merged }) => merged >= 0 && changes.some((change) => change > merged),
+  );
   if (odd.length > Math.min(oddWordsMax, joined.length + missing.length)) return false;
   const replaced = tallies
     .filter(({ changes, merged, unit }) => changes.length > 1 && merged < 0 && clashing.has(unit))
@@ -77,14 +81,17 @@ function areOnlyJoined(tallies: readonly Tally[], clashing: ReadonlySet<string>)
   // Words may grow together only where the sides have replaced the same one.
   if (joined.length > replaced.length) return false;
   const isJoined = (word: string) => {
-    const parts = missing.filter((part) => hasLettersOf(word, part));
+    const inside = missing.filter(({ unit }) => hasLettersOf(word, unit));
+    const parts = inside.map(({ unit }) => unit);
     const isRow = parts.reduce((rest, part) => rest.replace(part, ''), word) === '';
     return (
-      parts.length > 1 &&
+      inside.some(({ writer }) => writer !== inside[0]!.writer) &&
       (isRow || replaced.some(({ unit }) => parts.every((part) => hasLettersOf(part, unit))))
     );
   };
-  return joined.every(isJoined) && missing.every((part) => joined.some((word) => hasLettersOf(word, part)));
+  return (
+    joined.every(isJoined) && missing.every(({ unit }) => joined.some((word) => hasLettersOf(word, unit)))
+  );
 }
 
 /** Changes in the same direction may be one change, which counts once. */
