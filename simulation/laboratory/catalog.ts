@@ -25,7 +25,7 @@ export const catalog: readonly Entry[] = [
     group: 'single-leader',
     title: { en: 'The copy nearby', ko: '가까운 복제본' },
     summary: {
-      en: 'How long is the way from New York to Seoul?',
+      en: 'How long does it take to read from the other side of the world?',
       ko: '뉴욕에서 서울까지 다녀오면 얼마나 걸릴까요?',
     },
     load: () => import('./scenarios/single-leader/copy-nearby.ts'),

@@ -11,7 +11,7 @@ function questionWith(right: number, answer: Text): QuestionWords {
   return {
     right,
     en: {
-      text: 'What does the lonely node answer Minsu?',
+      text: 'What does the isolated node answer Minsu?',
       options: ['Refused', 'Saved', 'Stored, but on too few replicas'],
       answer: answer.en,
     },
@@ -126,7 +126,7 @@ function* withManyLeaders(run: Director): Waiting {
   run.chapter({
     en: [
       'Both sides go on',
-      'Neither writer noticed the cut. But a reader in Seoul now gets another value than a reader in New York.',
+      'Neither writer noticed the cut. But now a reader in Seoul and a reader in New York get different values.',
     ],
     ko: [
       '양쪽 모두 계속 씁니다',

@@ -10,7 +10,7 @@ const question: QuestionWords = {
     text: 'With N = 5 and W = 2, what is the smallest R that is sure to find the write?',
     options: ['3', '4', '5'],
     answer:
-      '4. Three replicas may lack the write, so a read must ask one more. In general R + W > N makes readers and writers share a replica.',
+      '4. Three replicas may lack the write, so a read must ask one more. In general R + W > N makes every read share a replica with every acknowledged write.',
   },
   ko: {
     text: 'N = 5, W = 2일 때 이 쓰기를 반드시 찾는 가장 작은 R은 얼마일까요?',

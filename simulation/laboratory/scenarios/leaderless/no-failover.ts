@@ -6,7 +6,8 @@ const question: QuestionWords = {
   en: {
     text: 'Minsu turns to n2. How long must he wait before it takes writes?',
     options: ['Not at all', 'Until the failure is detected', 'Until an election ends'],
-    answer: 'Not at all. n1 held no office that another node must take over. Any two replicas make W = 2.',
+    answer:
+      'Not at all. n1 had no special role that another node must take over. Any two replicas make W = 2.',
   },
   ko: {
     text: '민수가 n2 노드로 옮겨 갑니다. 다시 쓰려면 얼마나 기다려야 할까요?',
@@ -62,11 +63,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'Delivered',
-      'n1 is back, and n2 has handed the hint over. A node died and returned, and nobody held an election.',
+      'n1 is back, and n2 has delivered the write. This is hinted handoff. A node died and returned, and nobody held an election.',
     ],
     ko: [
       '전달 완료',
-      'n1 노드가 돌아오자 n2 노드가 힌트를 전했습니다. 노드가 죽었다 살아나는 동안 선거는 한 번도 없었습니다.',
+      'n1 노드가 돌아오자 n2 노드가 맡아 둔 쓰기를 전했습니다. 이것이 힌티드 핸드오프입니다. 노드가 죽었다 살아나는 동안 선거는 한 번도 없었습니다.',
     ],
   });
 }

@@ -53,11 +53,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'The reader gets both',
-      'The database lost nothing, and leaves the decision to the application. For a cart that is easy: buy milk and eggs.',
+      'The database lost nothing, and leaves the decision to the application. A cart can take the union: milk and eggs. But a plain union brings back an item that only one person removed.',
     ],
     ko: [
       '읽으면 둘 다 나옵니다',
-      '데이터베이스는 아무것도 잃지 않았고, 결정은 애플리케이션에 맡깁니다. 장바구니라면 간단합니다. 우유도 달걀도 사면 됩니다.',
+      '데이터베이스는 아무것도 잃지 않았고, 결정은 애플리케이션에 맡깁니다. 장바구니라면 둘을 합쳐 우유도 달걀도 사면 됩니다. 다만 그냥 합치기만 하면 한 사람만 뺀 물건이 되살아납니다.',
     ],
   });
 }

@@ -4,7 +4,7 @@ import { leaderlessStory, missedWrite } from './opening.ts';
 const question: QuestionWords = {
   right: 1,
   en: {
-    text: 'Jiyeong asks n3, of all nodes, with R = 2. What does she get?',
+    text: 'Jiyeong happens to ask n3, with R = 2. What does she get?',
     options: ['Version 6', 'Version 7', 'Both, as a conflict'],
     answer:
       'Version 7. Any two replicas include one that has it. Version 7 descends from version 6, so they do not conflict.',

@@ -6,8 +6,8 @@ const ofReadRepair: QuestionWords = {
   right: 2,
   en: {
     text: 'Nobody looks at the photo. When does n3 get version 7?',
-    options: ['Right after its start', 'With the next heartbeat', 'Not as long as nobody reads'],
-    answer: 'Not as long as nobody reads. Read repair needs a read, and heartbeats carry no documents.',
+    options: ['As soon as it starts', 'With the next heartbeat', 'Not until somebody reads it'],
+    answer: 'Not until somebody reads it. Read repair needs a read, and heartbeats carry no documents.',
   },
   ko: {
     text: '아무도 사진을 보지 않습니다. n3 노드는 언제 버전 7을 받을까요?',
@@ -31,7 +31,7 @@ const ofAntiEntropy: QuestionWords = {
   },
   ko: {
     text: '아무도 사진을 보지 않습니다. 복제본들은 차이를 어떻게 찾을까요?',
-    options: ['문서를 전부 주고받는다', '해시를 큰 범위부터 좁혀 가며 비교한다', '로그를 다시 재생한다'],
+    options: ['문서를 전부 주고받는다', '해시를 큰 범위부터 좁혀 가며 비교한다', '로그를 재생한다'],
     answer: '해시 트리를 비교합니다. 루트가 같으면 바로 끝나고, 다르면 다른 부분만 따라 내려갑니다.',
   },
 };

@@ -51,7 +51,7 @@ function* script(run: Director): Waiting {
   yield* run.spread('Jeju', ['n4']);
   run.chapter(
     {
-      en: ['Two orders of arrival', 'n3 has got “Busan” first, and n4 has got “Jeju” first.'],
+      en: ['Two orders of arrival', '“Busan” reached n3 first, and “Jeju” reached n4 first.'],
       ko: ['엇갈린 도착 순서', 'n3 노드에는 ‘부산’이, n4 노드에는 ‘제주’가 먼저 도착했습니다.'],
     },
     question,

@@ -6,13 +6,13 @@ const question: QuestionWords = {
   right: 2,
   en: {
     text: 'The plane lands, and the phone connects. Which of the new events remain?',
-    options: ['Only that of the node', 'Only that of the phone', 'Both'],
+    options: ['Only Jiyeong’s dinner', 'Only Minsu’s hike', 'Both'],
     answer:
       'Both. Each event is a document of its own, and replication adds what the other side lacks. Only two edits of the same event would conflict.',
   },
   ko: {
     text: '비행기가 착륙해 휴대폰이 다시 연결됩니다. 새 일정 중 무엇이 남을까요?',
-    options: ['노드의 일정만', '휴대폰의 일정만', '둘 다'],
+    options: ['지영의 저녁 약속만', '민수의 등산만', '둘 다'],
     answer:
       '둘 다 남습니다. 일정은 저마다 별개의 문서이고, 복제는 상대에게 없는 것을 더할 뿐입니다. 같은 일정을 양쪽에서 고쳤을 때만 충돌합니다.',
   },
@@ -28,8 +28,8 @@ const replicas = ['n1', 'phone'];
 function* script(run: Director): Waiting {
   run.chapter({
     en: [
-      'A database in the pocket',
-      'Minsu and Jiyeong share a calendar. His phone has a replica of its own: it saves the dentist on Monday first, and tells the node afterwards.',
+      'A database in his pocket',
+      'Minsu and Jiyeong share a calendar. His phone has a replica of its own: it stores his dentist’s appointment for Monday at once, and tells the node afterwards.',
     ],
     ko: [
       '주머니 속의 데이터베이스',

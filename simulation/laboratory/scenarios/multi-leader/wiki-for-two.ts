@@ -7,7 +7,7 @@ const question: QuestionWords = {
     text: 'Two revisions of one page are about to meet. What does the page say in the end?',
     options: ['Only one of the changes', 'By train, two nights', 'A person has to decide'],
     answer:
-      'By train, two nights. The revisions do conflict, but their common ancestor shows that each changed another paragraph, so the merge rule takes both changes.',
+      'By train, two nights. The revisions do conflict, but their common ancestor shows that they changed different paragraphs, so the merge rule takes both changes.',
   },
   ko: {
     text: '한 문서의 두 리비전이 곧 만납니다. 문서에는 결국 무엇이 남을까요?',

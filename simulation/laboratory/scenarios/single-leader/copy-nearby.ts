@@ -8,7 +8,7 @@ const question: QuestionWords = {
     text: 'Emma reads the same value from n3, in her own city. How long does that take?',
     options: ['Just as long', 'About half as long', 'Less than a fifth as long'],
     answer:
-      'Less than a fifth. Nearly all the time was spent on the way, and no faster computer shortens the way.',
+      'Less than a fifth. Nearly all the time was travel, and a faster computer does not shorten the distance.',
   },
   ko: {
     text: '엠마가 같은 값을 뉴욕에 있는 n3 노드에서 읽으면 얼마나 걸릴까요?',
@@ -22,7 +22,7 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'Two cities, one database',
-      'Two nodes stand in Seoul and one in New York, 11,000 km away. A message needs about 90 ms from one city to the other.',
+      'Two nodes are in Seoul and one in New York, 11,000 km away. A message needs about 90 ms from one city to the other.',
     ],
     ko: [
       '두 도시, 하나의 데이터베이스',
@@ -62,11 +62,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'The short way',
-      `${near.ms} ms instead of ${far.ms}. There is a price: this read asked no other node, so it could miss a write that is still over the ocean.`,
+      `${near.ms} ms instead of ${far.ms}: a copy near its readers cuts latency. There is a price. This read asked no other node, so it could miss a write that is still over the ocean.`,
     ],
     ko: [
       '가까운 길',
-      `${far.ms}ms가 ${near.ms}ms로 줄었습니다. 대가도 있습니다. 다른 노드에 확인하지 않는 읽기여서, 아직 바다를 건너는 중인 쓰기는 놓칠 수 있습니다.`,
+      `${far.ms}ms가 ${near.ms}ms로 줄었습니다. 사용자 가까이에 복제본을 두면 지연 시간이 짧아집니다. 대가도 있습니다. 다른 노드에 확인하지 않는 읽기여서, 아직 바다를 건너는 중인 쓰기는 놓칠 수 있습니다.`,
     ],
   });
 }

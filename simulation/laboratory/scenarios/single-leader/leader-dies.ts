@@ -25,11 +25,11 @@ function* script(run: Director): Waiting {
     {
       en: [
         'The leader dies',
-        `${old} is gone. The followers can learn that in two ways: a connection closes, or the heartbeats stay away for too long.`,
+        `${old} is gone. The followers can only suspect that: a connection closes, or no heartbeat comes before their timeout.`,
       ],
       ko: [
         '리더가 죽습니다',
-        `${old} 노드가 죽었습니다. 팔로워는 연결이 닫히거나 하트비트가 너무 오래 오지 않는 것을 보고서야 이를 알아챕니다.`,
+        `${old} 노드가 죽었습니다. 팔로워는 연결이 닫히거나 타임아웃이 지나도록 하트비트가 오지 않는 것을 보고 이를 짐작할 뿐입니다.`,
       ],
     },
     question,
@@ -38,7 +38,7 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'A follower steps forward',
-      `${candidate} misses the leader and asks for support. Just then Jiyeong sends it “Jeju”. Her write enters no log yet.`,
+      `${candidate} gives up on the leader and asks for support. Just then Jiyeong sends it “Jeju”. Her write enters no log yet.`,
     ],
     ko: [
       '팔로워가 후보로 나섭니다',

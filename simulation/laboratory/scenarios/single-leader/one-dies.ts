@@ -50,11 +50,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'So does the follower',
-      'Neither reader noticed the failure. This is the first reason to replicate: availability. Kill a second node, and see which reads still work.',
+      'Neither reader noticed the failure. Availability is one reason to replicate. Another is that followers share the work of reading. Kill a second node, and see which reads still work.',
     ],
     ko: [
       '팔로워도 답합니다',
-      '두 사람 모두 장애가 난 줄도 몰랐습니다. 복제를 하는 첫 번째 이유, 가용성입니다. 노드를 하나 더 죽이면 어떤 읽기가 여전히 되는지도 확인해 보세요.',
+      '두 사람 모두 장애가 난 줄도 몰랐습니다. 가용성은 복제를 하는 이유 중 하나입니다. 읽기를 여러 노드가 나눠 맡을 수 있다는 것도 그렇습니다. 노드를 하나 더 죽이면 어떤 읽기가 여전히 되는지도 확인해 보세요.',
     ],
   });
 }

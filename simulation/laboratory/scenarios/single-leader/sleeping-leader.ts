@@ -7,7 +7,7 @@ const question: QuestionWords = {
     text: 'The old leader wakes, and finds a write from Minsu. Can it commit that write in its old epoch?',
     options: ['Yes, nobody has told it yet', 'No, it gets no majority', 'Yes, if it is quick'],
     answer:
-      'No. A commit needs a majority, and both other nodes refuse entries from a leader of the old epoch. This is called fencing.',
+      'No. A commit needs a majority, and both other nodes would refuse entries from a leader of the old epoch. The epoch works as a fencing token.',
   },
   ko: {
     text: '옛 리더가 깨어나 민수의 쓰기를 발견합니다. 이 쓰기를 예전 에포크에서 커밋할 수 있을까요?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
       '서두르면 할 수 있다',
     ],
     answer:
-      '할 수 없습니다. 커밋에는 과반수가 필요한데, 나머지 두 노드는 지난 에포크의 리더가 보내는 항목을 거절합니다. 이를 펜싱이라고 합니다.',
+      '할 수 없습니다. 커밋에는 과반수가 필요한데, 나머지 두 노드는 지난 에포크의 리더가 보내는 항목을 거절합니다. 에포크가 펜싱 토큰 구실을 하는 셈입니다.',
   },
 };
 
@@ -42,11 +42,11 @@ function* script(run: Director): Waiting {
     {
       en: [
         'Two nodes call themselves leader',
-        `${leader} has won the election for epoch ${epoch}. In its frozen memory, ${old} still leads. If both could commit, that would be a split brain.`,
+        `${leader} has won the election for epoch ${epoch}. In its frozen memory, ${old} still leads. This is called split brain, and it corrupts data if both can commit.`,
       ],
       ko: [
-        '리더라는 노드가 둘입니다',
-        `${leader} 노드가 에포크 ${epoch}의 리더로 뽑혔습니다. 멈춰 있는 ${old} 노드도 여전히 자신이 리더인 줄 압니다. 둘 다 커밋할 수 있다면 스플릿 브레인입니다.`,
+        '두 노드가 서로 리더라고 합니다',
+        `${leader} 노드가 에포크 ${epoch}의 리더로 뽑혔습니다. 멈춰 있는 ${old} 노드도 여전히 자신이 리더인 줄 압니다. 이런 상황을 스플릿 브레인이라고 합니다. 둘 다 커밋할 수 있다면 데이터가 망가집니다.`,
       ],
     },
     question,

@@ -7,7 +7,7 @@ const question: QuestionWords = {
     text: 'When Minsu hears “saved”, how many disks are sure to have his write?',
     options: ['One', 'Two', 'Three'],
     answer:
-      'One, that of the leader. If that disk is destroyed before a follower gets the write, an acknowledged write is gone.',
+      'One: the leader’s. If that disk is destroyed before a follower gets the write, an acknowledged write is gone.',
   },
   ko: {
     text: '민수가 “저장됨”을 듣는 순간, 그 값이 확실히 기록된 디스크는 몇 개일까요?',

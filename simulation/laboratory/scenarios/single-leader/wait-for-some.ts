@@ -23,11 +23,11 @@ function* script(run: Director): Waiting {
     {
       en: [
         'One follower is slow',
-        `Each message to or from ${slow} takes 120 ms longer. Replication is semi-synchronous: the leader answers when a majority has the write on disk.`,
+        `Each message to or from ${slow} takes 120 ms longer. Replication is semi-synchronous: the leader waits for some followers, not for all. In Tercet it answers when a majority has the write on disk.`,
       ],
       ko: [
         '팔로워 하나가 느려집니다',
-        `${slow} 노드를 오가는 메시지가 120ms씩 늦어집니다. 복제는 반동기식이어서, 과반수가 디스크에 기록하면 리더가 답합니다.`,
+        `${slow} 노드를 오가는 메시지가 120ms씩 늦어집니다. 복제는 반동기식이어서 리더가 팔로워 중 일부만 기다립니다. Tercet에서는 과반수가 디스크에 기록하면 답합니다.`,
       ],
     },
     question,
@@ -49,7 +49,7 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'The price of the third disk',
-      `Jiyeong waited ${all.ms} ms. A majority survives the loss of any one node without waiting for the slowest, so it is the default of Tercet.`,
+      `Jiyeong waited ${all.ms} ms. A majority survives the loss of any one node without waiting for the slowest, so it is Tercet’s default.`,
     ],
     ko: [
       '세 번째 디스크의 대가',

@@ -39,7 +39,7 @@ function* script(run: Director): Waiting {
     {
       en: [
         'Goal!',
-        `Jiyeong reads 1:0 from ${ahead} and cheers. Her reads are eventual: a node answers with whatever it has.`,
+        `Jiyeong reads 1:0 from ${ahead} and cheers. She asks only for eventual consistency: a node answers with whatever it has.`,
       ],
       ko: [
         '골!',
@@ -67,11 +67,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'A session never goes back',
-      `${behind} held the answer until the line was back and it had caught up. After ${ms} ms Jiyeong got 1:0. This promise is called monotonic reads.`,
+      `${behind} held the answer until the line was back and it had caught up. After ${ms} ms Jiyeong got 1:0. This guarantee is called monotonic reads. Always asking the same follower would give it, too.`,
     ],
     ko: [
       '세션은 뒤로 가지 않습니다',
-      `${behind} 노드는 연결이 돌아와 그 위치를 따라잡을 때까지 답을 미뤘습니다. 지영은 ${ms}ms 뒤에 1:0을 받았습니다. 이 보장을 단조 읽기라고 합니다.`,
+      `${behind} 노드는 연결이 돌아와 그 위치를 따라잡을 때까지 답을 미뤘습니다. 지영은 ${ms}ms 뒤에 1:0을 받았습니다. 이 보장을 단조 읽기라고 합니다. 늘 같은 팔로워에게 물어도 같은 보장을 얻습니다.`,
     ],
   });
 }

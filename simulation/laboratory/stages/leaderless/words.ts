@@ -7,7 +7,7 @@ export const leaderlessWords = {
   heartbeat: {
     label: { en: 'heartbeat', ko: '하트비트' },
     why: {
-      en: 'The node shows that it lives. The others use that to choose whom to ask first.',
+      en: 'The node shows that it is alive. The others use that to choose whom to ask first.',
       ko: '노드가 살아 있음을 알립니다. 다른 노드들은 이를 보고 누구에게 먼저 물을지 정합니다.',
     },
   },

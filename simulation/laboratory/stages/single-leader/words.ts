@@ -7,7 +7,7 @@ export const singleLeaderWords = {
   heartbeat_request: {
     label: { en: 'heartbeat', ko: '하트비트' },
     why: {
-      en: 'The leader shows that it lives, and checks that the others still follow it.',
+      en: 'The leader shows that it is alive, and checks that the others still follow it.',
       ko: '리더가 살아 있음을 알리고, 다른 노드들이 아직 자신을 따르는지 확인합니다.',
     },
   },
@@ -63,7 +63,7 @@ export const singleLeaderWords = {
   pre_vote_request: {
     label: { en: 'may I?', ko: '사전 투표' },
     why: {
-      en: 'The node asks whether it could win an election. Asking first keeps a lonely node from raising the epoch.',
+      en: 'The node asks whether it could win an election. Asking first keeps an isolated node from raising the epoch.',
       ko: '선거에 나가면 이길 수 있는지 먼저 묻습니다. 그래서 고립된 노드가 에포크만 계속 올리는 일이 없습니다.',
     },
   },
