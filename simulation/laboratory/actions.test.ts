@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Run } from './run.ts';
 import type { Action } from './setup.ts';
-import { all, answers, outcomes, played, sent, shown, states } from './test-runs.ts';
+import { acted, all, answers, outcomes, played, sent, shown, states } from './test-runs.ts';
 
 const write = (node: string, value: string): Action => ({ kind: 'write', client: 'minsu', node, value });
 const read = (node: string): Action => ({ kind: 'read', client: 'minsu', node });
@@ -101,6 +101,20 @@ it('changes R and W from a moment on, and N for the whole run', async () => {
   expect(shown(run)).toEqual(['b', 'b', 'b', 'b', '']);
 });
 
+it('records a quorum with the N that the run really has', async () => {
+  const run = await played('n-r-w', 0, [2_000, { kind: 'quorum', n: 3, r: 1, w: 1 }]);
+  expect(all(run, 'acted').flatMap(({ action }) => (action.kind === 'quorum' ? action : []))).toEqual([
+    { kind: 'quorum', n: 3, r: 3, w: 2 },
+    { kind: 'quorum', n: 3, r: 1, w: 1 },
+  ]);
+});
+
+it('explains no message by a read when nobody reads', async () => {
+  const run = await played('appointed-leader');
+  expect(sent(run, 'read_index_request')).toEqual([]);
+  expect(why(run, sent(run, 'greeting')[0]!)).toBe('kill! timer greeting');
+});
+
 it.each([0, 1])('hands the lead to the promoted node %i', async (index) => {
   const run = await played('free-play', 0, [2_000, { kind: 'promote', node: `n${index + 1}` }]);
   expect(states(run)[index]!.role).toBe('leader');
@@ -145,6 +159,14 @@ describe('causes', () => {
     const run = await played('leader-cut-off');
     expect(why(run, sent(run, 'vote_granted').at(-1)!)).toMatch(/^isolate! timer pre_vote_request /);
     expect(why(run, sent(run, 'recovered')[0]!)).toMatch(/append_request changed recovered$/);
+  });
+
+  it('lead from a leader that steps down on waking to its pause', async () => {
+    const run = await played('sleeping-leader');
+    const { at, node } = acted(run, 'resume');
+    const change = all(run, 'changed').find((one) => one.at >= at && one.state.role === 'follower')!;
+    expect(change.node).toBe(node);
+    expect(why(run, change)).toBe('pause! timer changed');
   });
 
   it('lead from a merge, a hint and a repair to a request', async () => {

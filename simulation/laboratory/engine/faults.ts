@@ -51,7 +51,7 @@ export class Faults {
         return;
       }
       case 'quorum':
-        this.#quorum = quorumWithin(this.#quorum!.n, action);
+        this.#quorum = { n: action.n, r: action.r, w: action.w };
         return;
       case 'heal':
         for (const faults of [this.#cuts, this.#stopped, this.#slowMs, this.#skews]) faults.clear();

@@ -4,6 +4,7 @@ import { microsecondsOf, World } from '../../world.ts';
 import type { HappeningOf } from '../happening.ts';
 import type { ClusterState } from '../run.ts';
 import type { Action, Request, Setup } from '../setup.ts';
+import { quorumWithin } from './faults.ts';
 import { History } from './history.ts';
 import { Lines } from './lines.ts';
 import { Recorder } from './recorder.ts';
@@ -40,7 +41,10 @@ export class Laboratory {
   /** Returns the id of the happening. */
   act(given: Action, by: HappeningOf<'acted'>['by']): number {
     const before = this.history.present;
-    const action = inOneOrder(given);
+    // The last N counts for the whole run, so an earlier action may name more replicas than there are.
+    const action = inOneOrder(
+      given.kind === 'quorum' ? { ...given, ...quorumWithin(before.quorum!.n, given) } : given,
+    );
     const id = this.#recorder.record({ kind: 'acted', action, by });
     this.#recorder.because(id, () => {
       if ('client' in action) return this.#request(action, id);

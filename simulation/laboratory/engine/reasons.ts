@@ -18,18 +18,25 @@ export function holdingReason({ events, present }: History, node: string, said: 
   return changes[changes.findLastIndex(({ state }) => !state.kept.includes(said.values[0]!)) + 1]?.id;
 }
 
-/** The fault behind a silence, if a timer makes the node stand for election or step down. */
+/** The fault behind a silence, if a timer makes the node look for a leader or step down. */
 export function silenceReason(history: History, node: string, consequence: Occurrence): number | undefined {
   const { events, faults, present } = history;
   const own = present.nodes[node];
-  const stands = consequence.kind === 'sent' && consequence.message.topic === 'election';
+  const said = consequence.kind === 'sent' ? consequence.message : undefined;
+  const looks = said?.topic === 'election' || said?.kind === 'greeting';
   const changesRole = consequence.kind === 'changed' && consequence.state.role !== own?.role;
-  if (own?.epoch === undefined || !(stands || changesRole)) return undefined;
+  if (own?.epoch === undefined || !(looks || changesRole)) return undefined;
   const faultFrom = (peer: string) => faults.stoppedBy(peer) ?? faults.cutBy(peer, node);
-  if (own.role === 'leader')
-    return Object.keys(present.nodes)
-      .map((peer) => faultFrom(peer) ?? faults.cutBy(node, peer))
-      .find((id) => id !== undefined);
+  if (own.role === 'leader') {
+    const ofPeers = Object.keys(present.nodes).map((peer) => faultFrom(peer) ?? faults.cutBy(node, peer));
+    return ofPeers.find((id) => id !== undefined) ?? lastPause(history, node);
+  }
   const led = events.findLast((one) => one.kind === 'changed' && one.state.role === 'leader');
   return led?.kind === 'changed' ? faultFrom(led.node) : undefined;
+}
+
+/** The action that paused the node, if nothing but waking has changed the node since. */
+function lastPause({ events }: History, node: string): number | undefined {
+  const changes = events.filter((one) => one.kind === 'changed').filter((one) => one.node === node);
+  return changes.slice(-2).find(({ state }) => state.status === 'paused')?.cause;
 }

@@ -112,7 +112,7 @@ export class Recorder implements Observer {
   #stateOf(name: string): NodeState {
     const status = this.#history.faults.status(name);
     const seen = this.#look(name);
-    if (seen !== undefined) return { ...seen, status };
+    if (seen !== undefined) return Object.assign(seen, { status });
     const last = this.#last.get(name) ?? unstarted;
     // An office in an epoch ends with the process.
     return {
@@ -154,6 +154,7 @@ function isSame(left: unknown, right: unknown): boolean {
   if (!(left instanceof Object && right instanceof Object)) return false;
   if (Array.isArray(left) && Array.isArray(right))
     return left.length === right.length && left.every((item, index) => isSame(item, right[index]));
-  const keys = Object.keys(left) as (keyof object)[];
-  return keys.length === Object.keys(right).length && keys.every((key) => isSame(left[key], right[key]));
+  for (const key in left) if (!isSame(left[key as keyof object], right[key as keyof object])) return false;
+  for (const key in right) if (!(key in left)) return false;
+  return true;
 }

@@ -15,7 +15,7 @@ export interface Stage {
   readonly settlingMs: number;
   start(): void;
   machine(name: string): Machine;
-  /** Undefined: the machine has no process. */
+  /** Returns a new object, or undefined if the machine has no process. */
   look(name: string): Omit<NodeState, 'status'> | undefined;
   /** A request has arrived at its node. */
   serve(request: Asked, reply: Reply): void;

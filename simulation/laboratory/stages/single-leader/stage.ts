@@ -38,7 +38,9 @@ export class SingleLeaderStage implements Stage {
       namesOf(setup, 'node'),
       setup.settings.isAppointed ? 'appointed' : 'elected',
     );
-    lines.include(this.#cluster.network, ({ message }) => this.#view.saidBy(message));
+    lines.include(this.#cluster.network, ({ from, message }) =>
+      this.#view.saidBy(message, this.machine(from)),
+    );
   }
 
   start(): void {

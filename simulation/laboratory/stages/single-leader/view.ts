@@ -16,6 +16,8 @@ export class SingleLeaderView {
   readonly #values: Values;
   /** The highest commit index that was sent to each node. A heartbeat with a higher one is news. */
   readonly #commits = new Map<string, number>();
+  /** The recorder looks at a log after every tick, and compares a cell at once if it is the same object. */
+  readonly #cells = new WeakMap<Entry, LogCell>();
 
   constructor(values: Values) {
     this.#values = values;
@@ -43,19 +45,20 @@ export class SingleLeaderView {
     return {
       role: role.kind === 'pre_candidate' ? 'candidate' : role.kind,
       epoch: term,
-      log: log.entries
-        .slice(-cellsMax)
-        .map((entry) => ({ ...this.#cellOf(entry), isCommitted: entry.index <= commit })),
+      log: log.entries.slice(-cellsMax).map((entry) => this.#shownCell(entry, entry.index <= commit)),
       documents,
       kept: this.#textsOf(inside.recovered),
     };
   }
 
-  saidBy({ message, to }: Letter): Said {
+  saidBy({ message, to }: Letter, sender: SimulatedNode): Said {
     if (message.kind === 'state' || message.kind === 'state_request')
       return { kind: 'state', topic: 'repair', values: [] };
     if (message.kind !== 'raft') return { kind: message.kind, topic: 'repair', ...this.#contentOf(message) };
     const raft = message.message;
+    // A node that may not stand for election asks the others for a read index, only to hear of a newer epoch.
+    if (raft.kind === 'read_index_request' && sender.knownLeader() === undefined)
+      return { kind: 'greeting', topic: 'routine', epoch: raft.term, values: [], detail: raft };
     const isNews = 'commit' in raft && raft.commit > (this.#commits.get(to) ?? 0);
     if (isNews) this.#commits.set(to, raft.commit);
     const [kind, topic] = kindOf(raft, isNews);
@@ -66,6 +69,14 @@ export class SingleLeaderView {
   #contentOf(message: { readonly entries: readonly Entry[] }): Pick<Said, 'values' | 'detail'> {
     const entries = message.entries.map((entry) => this.#cellOf(entry));
     return { values: this.#textsOf(message.entries), detail: { ...message, entries } };
+  }
+
+  #shownCell(entry: Entry, isCommitted: boolean): LogCell {
+    const known = this.#cells.get(entry);
+    if (known?.isCommitted === isCommitted) return known;
+    const cell = { ...this.#cellOf(entry), isCommitted };
+    this.#cells.set(entry, cell);
+    return cell;
   }
 
   #cellOf(entry: Entry): Omit<LogCell, 'isCommitted'> {

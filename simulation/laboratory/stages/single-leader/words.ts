@@ -56,8 +56,8 @@ export const singleLeaderWords = {
   append_rejected: {
     label: { en: 'no match', ko: '불일치' },
     why: {
-      en: 'The follower lacks the preceding entry. The leader has to begin further back.',
-      ko: '팔로워에게 바로 앞의 항목이 없습니다. 리더는 더 앞에서부터 다시 보내야 합니다.',
+      en: 'The follower lacks the preceding entry, or has a different one. The leader has to begin further back.',
+      ko: '팔로워에게 바로 앞의 항목이 없거나 리더의 것과 다릅니다. 리더는 더 앞에서부터 다시 보내야 합니다.',
     },
   },
   pre_vote_request: {
@@ -93,6 +93,13 @@ export const singleLeaderWords = {
     why: {
       en: 'A node says no if it still trusts a leader, backs another candidate, or has a newer log.',
       ko: '아직 리더가 있다고 보거나, 다른 후보를 지지하거나, 자기 로그가 더 최신이면 반대합니다.',
+    },
+  },
+  greeting: {
+    label: { en: 'anybody there?', ko: '안부 확인' },
+    why: {
+      en: 'The node hears no leader, and may not stand for election. It only checks whether the others have begun a newer epoch.',
+      ko: '리더의 소식이 끊겼지만 스스로 선거에 나갈 수는 없습니다. 다른 노드가 새 에포크를 시작했는지만 확인합니다.',
     },
   },
   timeout_now: {
