@@ -6,7 +6,7 @@ import type { Happening } from './happening.ts';
 import { parseLink, renderLink } from './link.ts';
 import type { Run } from './run.ts';
 import type { Action, Setup, TimedAction } from './setup.ts';
-import { all, answers, seeds, states } from './test-runs.ts';
+import { all, answers, isWide, seeds, states } from './test-runs.ts';
 
 function randomAction(random: SeededRandom, setup: Setup): Action {
   const node = random.pick(namesOf(setup, 'node', 'phone'));
@@ -69,7 +69,7 @@ function expectWholeRecord(run: Run): void {
 describe.each(['single-leader', 'multi-leader', 'leaderless'])(
   'random actions on five %s nodes',
   (strategy) => {
-    it.each(seeds.filter((seed) => seed % 3 === 1))(
+    it.each(seeds.filter((seed) => seed % (isWide ? 3 : 10) === 1))(
       'end with equal replicas after healing, with seed %i',
       async (seed) => {
         const story = (await loadScenario('free-play')).stories.find(
@@ -98,7 +98,17 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])(
   },
 );
 
-describe.each(catalog)('random actions in $id', ({ id }) => {
+/** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with hints, with five replicas. */
+const kinds = [
+  'leader-cut-off',
+  'appointed-leader',
+  'calendar-on-a-plane',
+  'wiki-for-two',
+  'no-failover',
+  'n-r-w',
+];
+
+describe.each(isWide ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {
   it.each(seeds.filter((seed) => seed % 10 === 1))(
     'leave the past alone, and fit into a link, with seed %i',
     async (seed) => {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { catalog, loadScenario } from './catalog.ts';
 import type { ShownDocument } from './happening.ts';
 import type { Run } from './run.ts';
-import { acted, all, answers, outcomes, seeds, sent, shown, states } from './test-runs.ts';
+import { acted, all, answers, isWide, outcomes, seeds, sent, shown, states } from './test-runs.ts';
 
 /** The facts that the texts of a story state. */
 interface Claims {
@@ -305,7 +305,10 @@ it.each([
   [5, 1, 5],
 ])('finds stale reads exactly if R + W ≤ N, with N = %i, R = %i and W = %i', async (n, r, w) => {
   const { stories } = await loadScenario('n-r-w');
-  const { reads, stale } = [...stories[0]!.survey!({ n, r, w }, n * r + w)].at(-1)!;
-  expect(reads).toBe(2_000);
-  expect(stale > 0).toBe(r + w <= n);
+  // The quorum of the story gets all 2,000 reads.
+  const enough = isWide || (n === 5 && r === 4) ? 2_000 : 200;
+  let last = { reads: 0, stale: 0 };
+  for (last of stories[0]!.survey!({ n, r, w }, n * r + w)) if (last.stale > 0 || last.reads >= enough) break;
+  if (r + w <= n) expect(last.stale).toBeGreaterThan(0);
+  else expect(last).toMatchObject({ reads: enough, stale: 0 });
 });

@@ -11,6 +11,8 @@ export const seeds = Array.from(
   (_, index) => index + 1,
 );
 
+export const isWide = seeds.length > 10;
+
 /** Plays a story with actions at these milliseconds. */
 export async function played(id: string, story = 0, ...timed: readonly [number, Action][]): Promise<Run> {
   const actions = timed.map(([ms, action]) => ({ at: ms * 1_000, action }));
