@@ -17,6 +17,8 @@ export interface Plane {
   readonly isDown: boolean;
   readonly width: number;
   readonly height: number;
+  /** The place at which the axis of time begins. */
+  readonly timeStart: number;
   point(lane: string, at: number): Point;
   /** A stretch of time over all lanes. */
   across(stretch: { readonly from: number; readonly to: number }): Box;
@@ -43,6 +45,7 @@ export function planeOf(chart: Chart, scale: Scale, room: { width: number; laneG
   return {
     isDown,
     width,
+    timeStart: time.start,
     height: 18 + (isDown ? time.start + time.length : space.start + space.length),
     point(lane, at) {
       const side = space.start + (lanes.get(lane) ?? (isDown ? space.length / 2 : 21));
@@ -68,6 +71,11 @@ export function overlaps(one: Box, other: Box): boolean {
     one.y < other.y + other.height &&
     other.y < one.y + one.height
   );
+}
+
+export function shortened(text: string, lettersMax: number): string {
+  const letters = [...text];
+  return letters.length > lettersMax ? `${letters.slice(0, lettersMax - 1).join('')}…` : text;
 }
 
 /** An estimate for letters of 11 pixels. Hangul is about twice as wide as Latin. */

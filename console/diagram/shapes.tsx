@@ -6,18 +6,28 @@ import { between, type Plane, type Point, textWidth } from './plane.ts';
 
 const line = (from: Point, to: Point) => `M${from.x} ${from.y}L${to.x} ${to.y}`;
 
-export function LaneShape({ plane, lane, chart }: { plane: Plane; lane: Lane; chart: Chart }) {
+interface LaneProps {
+  readonly plane: Plane;
+  readonly lane: Lane;
+  readonly chart: Chart;
+}
+
+const laneClass = ({ isPerson }: Lane) => `st-lane ${isPerson ? 'st-person' : ''}`;
+
+export function LaneShape({ plane, lane, chart }: LaneProps) {
+  const [start, end] = [plane.point(lane.name, chart.from), plane.point(lane.name, chart.to)];
+  return <path class={laneClass(lane)} d={line(start, end)} />;
+}
+
+export function LaneName({ plane, lane, chart }: LaneProps) {
   const start = plane.point(lane.name, chart.from);
   const room = plane.isDown ? plane.across(chart).width / chart.lanes.length - 4 : start.x - 16;
   const place = plane.isDown ? { x: start.x, y: start.y - 24 } : { x: start.x - 12, y: start.y };
   const squeezed = textWidth(lane.label) * 1.1 > room && { textLength: room };
   return (
-    <g class={`st-lane ${lane.isPerson ? 'st-person' : ''}`}>
-      <path d={line(start, plane.point(lane.name, chart.to))} />
-      <text {...place} {...squeezed} lengthAdjust="spacingAndGlyphs">
-        {lane.label}
-      </text>
-    </g>
+    <text class={laneClass(lane)} {...place} {...squeezed} lengthAdjust="spacingAndGlyphs">
+      {lane.label}
+    </text>
   );
 }
 

@@ -6,7 +6,7 @@ import { eventCaption, placeCaptions, timeCaptions } from './captions.ts';
 import { type Chart, causesOf } from './chart.ts';
 import { planeOf } from './plane.ts';
 import { linearScale, type Scale } from './scale.ts';
-import { BandShape, EventShape, LaneShape } from './shapes.tsx';
+import { BandShape, EventShape, LaneName, LaneShape } from './shapes.tsx';
 import { useSize } from './size.ts';
 import './space-time.css';
 
@@ -22,6 +22,8 @@ interface SpaceTimeProps {
   readonly onSeek?: (at: number) => void;
   /** Leaves room for words, and names every event that it can. */
   readonly labelled?: boolean;
+  /** Later events and folds get no words, which would stand out from under a cover. */
+  readonly namedUntil?: number | undefined;
   /** Elements that lie exactly over the axis of time, such as a cursor. */
   readonly children?: ComponentChildren;
 }
@@ -37,7 +39,7 @@ export function SpaceTime(props: SpaceTimeProps) {
 }
 
 function Drawing(props: SpaceTimeProps & { readonly width: number }) {
-  const { chart, chosen, labelled, width, scale = linearScale(chart) } = props;
+  const { chart, chosen, labelled, width, namedUntil = Infinity, scale = linearScale(chart) } = props;
   const laneGap = labelled ? 60 : Math.max(18, Math.min(36, (innerHeight * 0.18) / chart.lanes.length));
   const plane = planeOf(chart, scale, { width, laneGap });
   const track = plane.across(chart);
@@ -47,9 +49,10 @@ function Drawing(props: SpaceTimeProps & { readonly width: number }) {
   );
   const named = events
     .filter((event) => labelled || ('lane' in event && event.weight === 'strong'))
+    .filter(({ at }) => at <= namedUntil)
     .sort((left, right) => Number(causes.has(right)) - Number(causes.has(left)));
   const captions = placeCaptions(plane, [
-    ...timeCaptions(plane, chart, scale),
+    ...timeCaptions(plane, chart, scale, namedUntil),
     ...named.map((event) => eventCaption(plane, event)),
   ]);
 
@@ -62,6 +65,11 @@ function Drawing(props: SpaceTimeProps & { readonly width: number }) {
 
   return (
     <div class={plane.isDown ? 'st-down' : 'st-right'}>
+      <svg class="st-names" aria-hidden="true" width={width} height={plane.isDown ? 28 : plane.height}>
+        {chart.lanes.map((lane) => (
+          <LaneName key={lane.name} plane={plane} lane={lane} chart={chart} />
+        ))}
+      </svg>
       <svg role="img" aria-label={props.label} width={width} height={plane.height} onPointerUp={point}>
         {scale.folds.map((fold) => (
           <rect key={fold.from} class="st-fold" {...plane.across(fold)} />

@@ -2,6 +2,7 @@
 
 import type { Arrow } from '../../diagram/chart.ts';
 import { epochClass } from '../../diagram/epochs.ts';
+import { shortened } from '../../diagram/plane.ts';
 
 export type Look = 'flying' | 'lost' | 'chosen';
 
@@ -39,8 +40,7 @@ function paletteOf(host: HTMLElement, classes: string) {
 }
 
 function draw(whole: string, palette: Palette, density: number): HTMLCanvasElement {
-  const letters = [...whole];
-  const text = letters.length > lettersMax ? `${letters.slice(0, lettersMax - 1).join('')}…` : whole;
+  const text = shortened(whole, lettersMax);
   const sprite = document.createElement('canvas');
   const pen = sprite.getContext('2d')!;
   pen.font = palette.font;

@@ -34,6 +34,10 @@ export class Player {
   readonly time = signal(0);
   /** The index of the last stop that was reached, or -1. */
   readonly stop = computed(() => countUpTo(this.stops.value, this.time.value, ({ at }) => at) - 1);
+  /** The time of the question that lies ahead and has no answer yet. The diagram hides everything after it. */
+  readonly secretFrom = computed(
+    () => this.stops.value.find(({ at, restMs }) => restMs === Infinity && this.time.value <= at)?.at,
+  );
   readonly isAtEnd = computed(() => this.time.value >= Math.floor(this.chart.value.to));
   readonly isPlaying = signal(false);
   /** The length of the present rest, or 0. */
@@ -120,7 +124,7 @@ export class Player {
     this.seek(Math.round(now + direction * distances.reduce((least, one) => Math.min(least, one), Infinity)));
   }
 
-  choose(id: number): void {
+  choose(id: number | undefined): void {
     this.pause();
     this.chosen.value = id;
   }

@@ -40,6 +40,7 @@ export function Theatre({ player, stage, panel }: TheatreProps) {
           scale={player.scale.value}
           label={words().diagram}
           chosen={player.chosen.value}
+          namedUntil={player.secretFrom.value}
           onChoose={(id) => player.visit(id)}
           onSeek={(at) => player.seek(at)}
         >
@@ -53,13 +54,13 @@ export function Theatre({ player, stage, panel }: TheatreProps) {
 
 /** Hides the part of the diagram that would answer an open question. */
 function Curtain({ player }: { player: Player }) {
-  const question = player.stops.value.find(({ restMs }) => restMs === Infinity);
-  if (!question || player.time.value > question.at) return null;
+  const at = player.secretFrom.value;
+  if (at === undefined) return null;
   return (
     <div
       class="lab-cursor lab-curtain"
       aria-hidden="true"
-      style={{ '--share': `${player.scale.value.shareOf(question.at) * 100}%` }}
+      style={{ '--share': `${player.scale.value.shareOf(at) * 100}%` }}
     />
   );
 }
