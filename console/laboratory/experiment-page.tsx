@@ -39,6 +39,8 @@ export function ExperimentPage({ experiment }: { experiment: Experiment }) {
   });
   useSignalEffect(() => {
     if (player.chosen.value !== undefined) panel.value = 'why';
+    // Playing on and Escape drop the chosen event. The empty panel would hide the next chapters.
+    else if (panel.peek() === 'why') panel.value = 'story';
   });
   return (
     <>

@@ -2,8 +2,10 @@ import { language } from '../../../examples/shared/language.ts';
 import { wordFor } from '../../../simulation/laboratory/names.ts';
 import type { Text } from '../../../simulation/laboratory/run.ts';
 
-/** A word joiner keeps a Korean particle on the line of the quoted word before it. */
-export const say = (text: Text): string => text[language.value].replace(/[’”](?=[가-힣])/g, '$&\u2060');
+/** No line ends inside a formula, or between a quoted word and its Korean particle. */
+export function say(text: Text): string {
+  return text[language.value].replace(/[’”](?=[가-힣])/g, '$&\u2060').replace(/ ([=+>]) /g, '\u00a0$1\u00a0');
+}
 
 /** A place, a region, a document or a value in the reader's language. A value may have several lines. */
 export function nameOf(name: string): string {

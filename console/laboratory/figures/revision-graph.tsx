@@ -28,14 +28,14 @@ export function RevisionGraph({ graph, colours }: { graph: readonly ShownRevisio
     const to = points.get(revision)!;
     return parents
       .flatMap((parent) => points.get(parent) ?? [])
-      .map(({ x, y }) => `M${x + 24} ${y}C${x + 38} ${y} ${to.x - 38} ${to.y} ${to.x - 24} ${to.y}`);
+      .map(({ x, y }) => `M${x + 28} ${y}C${x + 38} ${y} ${to.x - 38} ${to.y} ${to.x - 28} ${to.y}`);
   });
   return (
     <svg
       class="lab-graph"
       preserveAspectRatio="xMinYMid"
       aria-hidden="true"
-      viewBox={`11 0 ${Math.max(2, columns.length) * cell.width - 22} ${height}`}
+      viewBox={`7 0 ${Math.max(2, columns.length) * cell.width - 14} ${height}`}
     >
       <path d={edges.join('')} />
       {graph.map(({ revision, value }) => {
@@ -45,7 +45,7 @@ export function RevisionGraph({ graph, colours }: { graph: readonly ShownRevisio
         return (
           <g key={revision} class={epochClass(colours.get(value))} data-leaf={isLeaf}>
             <title>{revision}</title>
-            <rect x={x - 24} y={y - 10} width={48} height={20} rx={10} />
+            <rect x={x - 28} y={y - 10} width={56} height={20} rx={10} />
             <text x={x} y={y}>
               {word && textWidth(word) < 44 ? word : revision.slice(0, 5)}
             </text>

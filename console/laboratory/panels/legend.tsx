@@ -5,13 +5,13 @@ const words = dictionary({
   en: {
     title: 'How to read the picture',
     'single-leader':
-      'The row of cells in a node is its log. ★2 begins epoch 2, and e2 marks its entries. A dashed cell is not committed yet. Below the log stands the value that readers get.',
+      'The row of cells in a node is its log. ★2 begins epoch 2, and e2 marks its entries. A dashed cell is not committed yet. The value below the log is the one that readers get.',
     'multi-leader':
-      'Each value has a colour. The graph in a replica shows which revision came from which. Its leaves are filled, and two leaves are a conflict. The winner stands first.',
+      'Each value has a colour. The graph in a replica shows which revision came from which. Its leaves are filled, and two leaves are a conflict. The winner comes first.',
     leaderless:
       'Each value has a colour, and two values in one replica are siblings. An envelope is a hint for a node that is away. The dots in an answer are the nodes that took part in its quorum.',
     diagram:
-      'The diagram has a lane for each node and person. An arrow is a message, and ✕ a lost one. Shaded stretches are folded time. Heartbeats appear only as dots between the nodes.',
+      'The diagram has a lane for each node and person. An arrow is a message, and ✕ a lost one. Shaded stretches are folded time, with their length beside them. Heartbeats appear only as dots between the nodes.',
   },
   ko: {
     title: '그림 읽는 법',
@@ -22,7 +22,7 @@ const words = dictionary({
     leaderless:
       '값마다 색이 다르고, 한 복제본에 값이 둘이면 형제 값입니다. 봉투는 자리를 비운 노드에 전할 힌트입니다. 응답에 찍힌 점은 정족수에 참여한 노드입니다.',
     diagram:
-      '다이어그램에는 노드와 사람마다 줄이 하나씩 있습니다. 화살표는 메시지, ✕는 유실된 메시지입니다. 음영 구간은 시간을 접어 놓은 곳입니다. 하트비트는 노드 사이의 점으로만 나옵니다.',
+      '다이어그램에는 노드와 사람마다 줄이 하나씩 있습니다. 화살표는 메시지, ✕는 유실된 메시지입니다. 음영 구간은 시간을 접어 놓은 곳이고, 그 길이가 함께 적혀 있습니다. 하트비트는 노드 사이의 점으로만 나옵니다.',
   },
 });
 

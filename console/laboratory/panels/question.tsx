@@ -22,8 +22,9 @@ export function Asking({
 }) {
   const { guesses, player } = experiment;
   const box = useRef<HTMLFieldSetElement>(null);
+  // On a phone the last options would lie behind the controls, and nothing would hint at them.
   useEffect(() => {
-    box.current?.querySelector('button')?.scrollIntoView({ block: 'nearest' });
+    box.current?.querySelector('button:last-of-type')?.scrollIntoView({ block: 'nearest' });
   }, []);
   function guess(option: number) {
     guesses.value = { ...guesses.value, [index]: option };
