@@ -1,10 +1,12 @@
 /** The laboratory in Chromium, served by a node that has an admin. Nobody signs in. */
 
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { dirname, extname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
-import { preview } from 'vite';
+import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { recordingLink } from '../../console/diagram/recording.ts';
 import { catalog, firstScenario, freePlay, loadScenario } from '../../simulation/laboratory/catalog.ts';
@@ -13,7 +15,7 @@ import { replay } from '../../simulation/laboratory/replay.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 import { openSite, type Site } from './site.ts';
-import { inspect, pictureOf, screens, visit } from './visit.ts';
+import { inspect, newVisitor, pictureOf, screens, type Visitor, visit } from './visit.ts';
 
 const folder = join(root, 'dist', 'console');
 const first = `#lab?scenario=${firstScenario}`;
@@ -21,16 +23,26 @@ const seeds = process.env.TERCET_LARGE ? [1, 2, 3, 4, 5] : [1];
 
 let browser: Browser;
 let site: Site;
+/** The tests share one tab, which has loaded the code and axe. */
+let visitor: Visitor;
 
 beforeAll(async () => {
-  [browser, site] = await Promise.all([launchChromium(), openSite({ admins: { admin: 'a long secret' } })]);
+  [browser, site] = await Promise.all([
+    launchChromium(),
+    openSite({ nodes: 1, admins: { admin: 'a long secret' } }),
+  ]);
+  visitor = await newVisitor(browser);
 }, 120_000);
 
 afterAll(() => Promise.all([browser.close(), site.close()]));
 
-async function open(hash: string, options?: BrowserContextOptions): Promise<Page> {
-  const page = await visit(browser, `${site.urls[0]}/_console/${hash}`, options);
-  await page.locator('main').waitFor();
+/** Goes by way of the gallery, so that nothing stays of the last test's run. */
+async function open(hash = '#lab?'): Promise<Page> {
+  const page = await visitor.open(`${site.urls[0]}/_console/#lab`);
+  await page.setViewportSize(screens.desktop);
+  await page.emulateMedia({ colorScheme: 'light', reducedMotion: 'reduce' });
+  await page.locator('.lab-gallery').waitFor();
+  await follow(page, `${hash}&lang=en`);
   return page;
 }
 
@@ -69,33 +81,48 @@ describe('every scenario', () => {
     { screen: 'phone', locale: 'ko', colorScheme: 'dark', moment: 'question', offset: 100 },
   ] as const)('runs in Chromium as in Node, and fits a $screen', { timeout: 180_000 }, async (look) => {
     const { screen, locale, colorScheme, moment, offset } = look;
-    const page = await open('#lab', {
-      viewport: screens[screen],
-      locale,
-      colorScheme,
-      reducedMotion: 'reduce',
-    });
+    const page = await open();
+    await page.setViewportSize(screens[screen]);
+    await page.emulateMedia({ colorScheme });
+    const photograph = await cameraOf(page);
     for (const { id } of [...catalog, freePlay]) {
       for (const story of (await loadScenario(id)).stories.keys()) {
         for (const seed of seeds) {
           const { run, hashAt } = await played(id, { story, seed: seed + offset });
           const chapter =
             run.chapters.findLast(({ question }) => moment === 'end' || question) ?? run.chapters[0]!;
-          await follow(page, hashAt(chapter.at));
-          expect.soft(await page.evaluate(flaws), id).toEqual([]);
-          const title = await page.locator('article h2').innerText();
-          expect.soft(title.replaceAll('\u2060', '')).toBe(chapter.title[locale]);
+          await follow(page, `${hashAt(chapter.at)}&lang=${locale}`);
+          await expect
+            .poll(() => page.evaluate(seen), { message: id })
+            .toEqual({ title: chapter.title[locale], flaws: [] });
         }
-        await page.screenshot({ path: pictureOf(`laboratory/${screen}/${id}-${story}`), caret: 'initial' });
+        await photograph(`laboratory/${screen}/${id}-${story}`);
       }
     }
   });
 
-  /** Warnings, such as that of another fingerprint, and parts that are wider than their place. */
-  const flaws = `[
-    ...document.querySelectorAll('[role=alert]'),
-    ...[...document.querySelectorAll('html, .lab-buttons, .lab-sheet, .lab-replica')].filter((box) => box.scrollWidth > box.clientWidth + 1),
-  ].map((element) => element.innerText)`;
+  /** Flaws are warnings, such as that of another fingerprint, parts that are wider than their place, and covered options. */
+  const seen = `({
+    title: document.querySelector('article h2').innerText.replaceAll('\u2060', ''),
+    flaws: [
+      ...document.querySelectorAll('[role=alert]'),
+      ...[...document.querySelectorAll('html, .lab-buttons, .lab-sheet, .lab-replica')].filter((box) => box.scrollWidth > box.clientWidth + 1),
+      ...[...document.querySelectorAll('.lab-question button')].filter((option) => {
+        const { x, y, width, height } = option.getBoundingClientRect();
+        return document.elementFromPoint(x + width / 2, y + height / 2) !== option;
+      }),
+    ].map((element) => element.innerText),
+  })`;
+
+  /** Playwright's pictures are smaller, and take several times as much processor time. */
+  async function cameraOf(page: Page) {
+    const session = await page.context().newCDPSession(page);
+    return async (name: string) => {
+      const { data } = await session.send('Page.captureScreenshot', { optimizeForSpeed: true });
+      mkdirSync(dirname(pictureOf(name)), { recursive: true });
+      writeFileSync(pictureOf(name), data, 'base64');
+    };
+  }
 });
 
 describe('a story', () => {
@@ -103,8 +130,8 @@ describe('a story', () => {
     const { chapters } = (await played(firstScenario)).run;
     const asking = chapters.findIndex(({ question }) => question);
     const question = chapters[asking]!.question!;
-    const page = await open('#lab');
-    await inspect(page, 'laboratory/gallery');
+    const page = await open();
+    await inspect(page, 'laboratory/gallery', ['phone']);
     await page.keyboard.press('Tab');
     await page.keyboard.press('Enter');
     await button(page, '4×').press('Enter');
@@ -115,6 +142,7 @@ describe('a story', () => {
     const stopped = await clock(page);
     expect(stopped).toBe(`${(chapters[asking]!.at / 1e6).toFixed(3)} s`);
     expect(await page.content()).not.toContain(chapters.at(-1)!.title.en);
+    expect(await page.locator('.st-caption').allTextContents()).not.toContain('Saved: Jeju');
 
     await page.keyboard.press('ArrowLeft');
     expect(Number.parseFloat(await clock(page))).toBeLessThan(Number.parseFloat(stopped));
@@ -135,11 +163,13 @@ describe('a story', () => {
     expect((await causes.allInnerTexts()).join()).toMatch(/Jiyeong Write: Jeju.*n\d → n\d.*Saved: Jeju$/s);
     await causes.filter({ hasText: /n\d → n\d.*Jeju/ }).click();
     expect(await page.locator('.lab-change mark').first().innerText()).toContain('log up to');
-    await inspect(page, 'laboratory/why');
+    await inspect(page, 'laboratory/why', ['desktop']);
 
     const subject = await page.locator('.lab-subject').innerText();
-    await follow(page, `${new URL(await sharedLink(page)).hash}&lang=en`);
+    await open(new URL(await sharedLink(page)).hash);
     expect(await page.locator('.lab-subject').innerText()).toBe(subject);
+    await page.keyboard.press('Escape');
+    await page.locator('article:focus').waitFor();
   });
 
   it('lets messages jump from end to end for a person who wants less motion', async () => {
@@ -152,9 +182,9 @@ describe('a story', () => {
       }
       return seen.size;
     }
-    expect(await pictures()).toBe(3);
-    await page.emulateMedia({ reducedMotion: 'reduce' });
     await expect.poll(pictures).toBe(2);
+    await page.emulateMedia({ reducedMotion: 'no-preference' });
+    await expect.poll(pictures).toBe(3);
   });
 });
 
@@ -195,7 +225,7 @@ describe('a person who leaves the script', () => {
       'Mend → n3',
       'Mend ← n3',
     ]);
-    await inspect(page, 'laboratory/faults');
+    await inspect(page, 'laboratory/faults', ['phone']);
 
     const link = await sharedLink(page);
     expect(parseLink(link).actions).toHaveLength(9);
@@ -214,7 +244,7 @@ describe('a person who leaves the script', () => {
     await slide('N', 2);
     await slide('W', 2);
     await page.getByText(/^0 of 2,000 reads were stale/).waitFor();
-    await inspect(page, 'laboratory/quorum');
+    await inspect(page, 'laboratory/quorum', ['desktop']);
   });
 });
 
@@ -244,7 +274,7 @@ it('has the scenarios to which the manual links, and the manual links to all of 
 });
 
 it('says what is wrong with a link', async () => {
-  const page = await open('#lab');
+  const page = await open();
   for (const [hash, reason] of [
     [`${first}&fingerprint=0123`, 'This run differs'],
     [`${first}&do=5,kill,n9`, 'n9'],
@@ -258,15 +288,28 @@ it('says what is wrong with a link', async () => {
   }
 });
 
-it('opens from a folder of a plain web server, with at most 150 KB for the first scenario', async () => {
-  const server = await preview({
-    configFile: false,
-    appType: 'mpa',
-    build: { outDir: join(folder, '..') },
-    preview: { host: '127.0.0.1', port: 0 },
+/** Serves the built folder below a path, and returns its address. */
+async function serveFolder(path: string): Promise<string> {
+  const types: Record<string, string> = {
+    '.css': 'text/css',
+    '.js': 'text/javascript',
+    '.svg': 'image/svg+xml',
+  };
+  const files = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  const server = createServer(({ url }, answer) => {
+    const file = url === path ? 'index.html' : files.find((name) => path + name === url);
+    if (file === undefined) return answer.writeHead(404).end();
+    return answer
+      .writeHead(200, { 'content-type': types[extname(file)] ?? 'text/html' })
+      .end(readFileSync(join(folder, file)));
   });
-  onTestFinished(() => server.close());
-  const base = `${server.resolvedUrls!.local[0]}console/`;
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
+}
+
+it('opens from a folder of a plain web server, with at most 150 KB for the first scenario', async () => {
+  const base = await serveFolder('/some/path/');
   const page = await visit(browser, base);
   await page.locator('.lab-welcome').getByRole('link').click();
   await figure(page, 'n1').waitFor();
