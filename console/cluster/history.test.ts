@@ -42,3 +42,12 @@ test('the events of a busy node do not displace those of a quiet one', () => {
   const kept = withEvents([seen(0, 'n3', link(true))], busy);
   expect([kept.length, kept[0]?.id, kept.at(-1)?.id]).toEqual([1_001, 'n3-0', 'n2-6000']);
 });
+
+test('a follower that restarts is no incident without a leader', () => {
+  const restarted = (event: ClusterEvent) => ({ ...event, id: `again-${event.id}` });
+  const events = [
+    seen(0, 'n2', led(2, 'n1')),
+    ...[seen(50, 'n2', led(2, null)), seen(60, 'n2', led(2, 'n1'))].map(restarted),
+  ];
+  expect(incidentsOf(events).map(({ event }) => event.id)).toEqual(['n2-0']);
+});

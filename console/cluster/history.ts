@@ -66,7 +66,9 @@ export function incidentsOf(events: readonly ClusterEvent[]): readonly Incident[
   const lastOf = new Map<string, Incident>();
   const stateOf = new Map<string, string>();
   for (const event of events) {
-    const [subject, meaning] = [`${event.node} ${subjectOf(event)}`, meaningOf(event)];
+    // An id names the run of its node, and ends with a number.
+    const run = event.id.replace(/-\d+$/, '');
+    const [subject, meaning] = [`${run} ${subjectOf(event)}`, meaningOf(event)];
     const before = stateOf.get(subject);
     stateOf.set(subject, meaning);
     // A node that starts links to each of the others, and has no leader yet.
