@@ -16,14 +16,14 @@ const combinations = (['mouse', 'keyboard'] as const).flatMap((by) =>
 // The tests of the other files use the mouse, and go to nodes without admins directly.
 const chosen = process.env.TERCET_SCREENS === 'all' ? combinations : combinations.slice(-1);
 
-/** Each write, with steps that its client waits for. */
-const traces: readonly (readonly [strategy: string, wait: string, awaited: readonly string[]])[] = [
-  ['single-leader', 'ack=async', ['forward', 'on disk']],
-  ['single-leader', 'ack=semi-sync', ['forward', 'confirm']],
-  ['single-leader', 'ack=sync', ['forward', 'confirm']],
-  ['leaderless', 'w=3', ['confirm']],
-  ['multi-leader', '', ['on disk']],
-];
+/** Each write, with the number of disks that its client waits for. */
+const traces = [
+  ['single-leader', 'ack=async', 1],
+  ['single-leader', 'ack=semi-sync', 2],
+  ['single-leader', 'ack=sync', 3],
+  ['leaderless', 'w=3', 3],
+  ['multi-leader', '', 1],
+] as const;
 
 let browser: Browser;
 beforeAll(async () => {
@@ -168,17 +168,19 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
         await expect.poll(() => read(`/${strategy}`, node)).toContain('doc_count');
     }
     const { page, press, follow, type, choose, see } = await open('trace');
-    for (const [strategy, wait, awaited] of traces) {
+    for (const [strategy, wait, disks] of traces) {
       await type('Database', strategy);
       await choose('Wait for', wait);
       const [write] = await Promise.all([page.waitForResponse(/\/trace-/), press('Write and trace')]);
       await see(new URL(write.url()).pathname.split('/').at(-1)!);
       await expect.poll(() => page.locator('td button:text-is("on disk")').count()).toBe(3);
-      const steps = await page.locator('tr:has(.badge) button').allTextContents();
-      expect([steps.includes('confirm'), steps], `${strategy} ${wait}`).toEqual([
-        awaited.includes('confirm'),
-        expect.arrayContaining([...awaited]),
-      ]);
+      const [, byThen = ''] =
+        /On disk by then: (.*?)\./.exec(await page.getByRole('status').innerText()) ?? [];
+      expect(byThen.match(/n\d/g)?.length, `${strategy} ${wait}`).toBeGreaterThanOrEqual(disks);
+      // With several disks the last one decides which steps stand out, and that may be the leader's own.
+      const awaited = await page.locator('tr:has(.badge) button').allTextContents();
+      expect(awaited).toContain('on disk');
+      if (disks === 1) expect(awaited).not.toContain('confirm');
     }
     await press('copy');
     await page.getByRole('button', { pressed: true, name: 'copy' }).waitFor();
@@ -188,10 +190,11 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
 
   test('an admin changes the leader; a page that may ask no other node links to them', async () => {
     const { page, press, follow, see } = await open('cluster', /net::ERR_|status of 50[23]|CORS policy/);
-    await press('Make leader: n2');
+    const next = JSON.parse(await read('/_cluster')).leader === 'n2' ? 'n1' : 'n2';
+    await press(`Make leader: ${next}`);
     await see('May lose');
     await press('Make leader');
-    await see('n2 leads.');
+    await see(`${next} leads.`);
     await site.nodes[2]!.close();
     await see('The state of the cluster is unknown.');
     await page.getByRole('article', { name: 'n2' }).getByText('unknown').waitFor();

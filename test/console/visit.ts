@@ -1,11 +1,14 @@
 /** A person in Chromium. An error in the page, or a refusal by its content policy, fails the test. */
 
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import axe from 'axe-core';
+import type axe from 'axe-core';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
 import { root } from '../end-to-end/build.ts';
 
+const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const patienceMs = Number(process.env.TERCET_PATIENCE_MS ?? 20_000);
 export const screens = {
   phone: { width: 390, height: 844 },
@@ -85,7 +88,7 @@ export async function inspect(
 ): Promise<void> {
   const usualLooks = allLooks.slice(0, 3).filter(([screen]) => on.includes(screen));
   const looks = process.env.TERCET_SCREENS === 'all' ? allLooks : usualLooks;
-  if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axe.source);
+  if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axeSource);
   const size = page.viewportSize()!;
   for (const [screen, colorScheme] of looks) {
     await page.setViewportSize(screens[screen]);
