@@ -6,7 +6,7 @@ import { onPage } from './ports/browser.ts';
 import { Listeners } from './ports/listeners.ts';
 import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/shapes.ts';
 import { browserStorage } from './storage/browser-storage.ts';
-import { clear } from './storage/owners.ts';
+import { clear, keepOwner, readOwner } from './storage/owners.ts';
 import { Replica } from './storage/replica.ts';
 import { NewsLine } from './sync/news-line.ts';
 import { type Asking, Nodes } from './sync/nodes.ts';
@@ -47,6 +47,7 @@ export class OpenDevice extends Listeners implements Device {
     nodes.user = user ?? storage.notes.get(userNote);
     tabs.subscribe((message) => message.kind === 'session' && this.#become(user ?? message.user));
     onPage(['online'], this.#open.signal, () => this.#endSession());
+    if (user === undefined) readOwner(storage, (owner) => this.#recover(owner)).catch(onFault);
     this.#endSession();
   }
 
@@ -64,20 +65,23 @@ export class OpenDevice extends Listeners implements Device {
   }
 
   async signIn(name: string, password: string): Promise<void> {
-    const { nodes, storage } = this.#shared;
+    const { nodes, onFault, storage } = this.#shared;
     const body = { name, password };
     await this.#leaving;
     await nodes.json('/_session', { body });
     storage.notes.set(leavingNote, undefined);
     // A browser keeps a cookie for each host name.
     await this.#askEach({ body }, (url) => hostOf(url) !== hostOf(nodes.url));
+    await keepOwner(storage, name).catch(onFault);
     await this.#announce(name);
   }
 
   async signOut(): Promise<void> {
     const { user } = this;
-    const { notes } = this.#shared.storage;
+    const { onFault, storage } = this.#shared;
+    const { notes } = storage;
     notes.set(leavingNote, 'yes');
+    await keepOwner(storage).catch(onFault);
     await this.#announce(undefined);
     this.#endSession();
     for (const key of user === undefined ? [] : [...notes.keys()])
@@ -97,6 +101,11 @@ export class OpenDevice extends Listeners implements Device {
     for (const database of this.#opened) database.close();
     this.#open.abort();
     this.#shared.tabs.close();
+  }
+
+  /** Repeats a sign-in or sign-out whose note the browser has lost. */
+  #recover(owner: string | undefined): void {
+    if (owner !== this.user) this.#announce(owner).catch(this.#shared.onFault);
   }
 
   async #announce(user: string | undefined): Promise<void> {

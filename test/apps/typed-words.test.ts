@@ -106,6 +106,11 @@ describe.each([
     context = await launchProfile(directory);
     // The browser writes cookies to the disk only now and then. This makes the next step certain.
     await context.clearCookies();
+    // The browser may have lost `localStorage`, too. The app then finds Anna in the replica, and loads itself again.
+    const first = context.pages()[0]!;
+    await first.goto(`${stage.url}/${app}/#${at}`, { waitUntil: 'commit' });
+    await first.getByRole('article').getByText('Plan:').waitFor();
+    await first.close();
     anna = await edit({ context });
     await signIn(anna, 'anna');
     for (const page of [anna, ben])

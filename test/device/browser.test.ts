@@ -98,7 +98,7 @@ it('keeps every letter when the tab is reloaded or closed in the middle of a sen
   await stored().toBe(sentence + sentence);
 });
 
-it('keeps typed text and half of a first sync when the browser is killed', async () => {
+it('keeps the person, typed text and half of a first sync when the browser is killed', async () => {
   const { name, remote, stored, tab } = await app();
   await remote.bulk(noise(2_000));
   const page = await tab();
@@ -112,7 +112,8 @@ it('keeps typed text and half of a first sync when the browser is killed', async
   browser = await launchProfile(directory);
   requests.length = 0;
   const later = await tab();
-  // Chromium may not have written the session yet.
+  await shown(later, '[device.user, draft.value?.text]').toEqual(['ann', sentence]);
+  // Chromium may not have written the cookie yet.
   await signIn(later);
   await stored().toBe(sentence);
   await shown(later, 'count()').toBe(2_001);

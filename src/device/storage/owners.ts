@@ -2,8 +2,30 @@
 
 import { adopt } from '../core/arrivals.ts';
 import { isIrreplaceable } from '../core/entry.ts';
+import type { DeviceStorage } from '../ports/storage.ts';
 import { hashesIn } from './files.ts';
 import type { Replica } from './replica.ts';
+
+/** One page has the name of the person who is signed in, which is empty for nobody. */
+const ownerPage = { space: 'owner', from: 0, limit: 1 };
+
+/** Stores the name durably. A browser may write its notes a minute late, and loses them when it is killed. */
+export async function keepOwner(storage: DeviceStorage, text = ''): Promise<void> {
+  // A full device can still remove the former name.
+  for (const added of [[], [{ number: 0, epoch: '', facts: { sequence: 0 }, text }]])
+    await storage.pages({ ...ownerPage, access: 'durable' }, () => ({ added, removed: [0] }));
+}
+
+/** Calls back if a name is stored, before any tab can store another one. */
+export function readOwner(
+  storage: DeviceStorage,
+  onOwner: (user: string | undefined) => void,
+): Promise<void> {
+  return storage.pages(
+    { ...ownerPage, access: 'read' },
+    ([page]) => void (page && onOwner(page.text || undefined)),
+  );
+}
 
 /** Removes everything that the nodes have, too. */
 export async function clear(replica: Replica, isKept = isIrreplaceable): Promise<void> {
