@@ -1,6 +1,8 @@
+import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Revision } from '../document/revision.ts';
+import { textRule } from '../document/text-rule.ts';
 import type { Database } from './database.ts';
 import type { ReplicatedRevision } from './model.ts';
 import type { ConflictResolver } from './settings.ts';
@@ -130,7 +132,30 @@ describe('nodes that settle texts', () => {
     { maxLength: 10 },
   );
 
+  it('rest after a slow merge, and then merge together the sides that came meanwhile', async () => {
+    const node = await openNode('n1', 'text');
+    const { mergedText } = textRule;
+    let nowMs = performance.now();
+    vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    const merging = vi.spyOn(textRule, 'mergedText').mockImplementation((...given) => {
+      nowMs += 25;
+      return mergedText(...given);
+    });
+    await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
+    const lines = Array.from({ length: 10 }, (_, at) => `line${at}`);
+    for (const [at, line] of lines.entries()) {
+      await node.insert([arrival('plan', 2, [`a${at}`, ...origin.ids], { text: `begun\n${line}` })]);
+      for (const _ of lines) await setImmediate();
+    }
+    await node.conflictsSettled();
+    const { text } = bodyValue(node, 'plan') as { readonly text: string };
+    expect(text.split('\n').toSorted()).toEqual(['begun', ...lines]);
+    expect(merging.mock.calls.length).toBeLessThan(lines.length - 1);
+  });
+
   it('keep each word that anybody wrote, once, whatever they hear in whichever order', async () => {
+    // Merges that take no time need no rest.
+    vi.spyOn(performance, 'now').mockReturnValue(0);
     await fc.assert(
       fc.asyncProperty(story, async (steps) => {
         const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));

@@ -7,7 +7,7 @@
  * rule cannot settle stays until the document changes.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { ResolvableLeaf, ResolverRule } from '../document/resolve.ts';
 import { settleLeaves } from '../document/resolve.ts';
 import { generationMax, generationOf, type Revision } from '../document/revision.ts';
@@ -27,6 +27,15 @@ import type { Turn } from './turn.ts';
 /** The greatest number of sides of one document that are settled together, and the approximate limit of their bytes. */
 const sidesTogether = 500;
 const bytesTogether = 16_000_000;
+/**
+ * While people type, nodes merge different sides of a text, and then each other's merges. A node that falls behind makes ever more
+ * of them, and each one lengthens the state. So a node rests after a round, for a multiple of the time that its merges took. The
+ * devices of the people merge meanwhile.
+ */
+const restPerWork = 20;
+const restMsMax = 1_000;
+/** A node may owe this much rest, so a single conflict is settled at once. */
+const owedMsMax = 100;
 const emptyBody = new TextEncoder().encode('{}');
 
 interface SettlerContext {
@@ -51,7 +60,9 @@ export class ConflictSettler {
   /** All conflicts up to this sequence have been handled since the rule was chosen. */
   #seen = 0;
   #isAsked = false;
-  #isStopped = false;
+  readonly #stopping = new AbortController();
+  /** The time at which the node has rested for all its merges of texts. */
+  #restedAtMs = 0;
   #running: Promise<void> | undefined;
 
   constructor(context: SettlerContext, host: SettlerHost) {
@@ -75,8 +86,12 @@ export class ConflictSettler {
   }
 
   async stop(): Promise<void> {
-    this.#isStopped = true;
+    this.#stopping.abort();
     await this.#running;
+  }
+
+  get #isStopped(): boolean {
+    return this.#stopping.signal.aborted;
   }
 
   async #run(): Promise<void> {
@@ -84,6 +99,7 @@ export class ConflictSettler {
       while (this.#isAsked && !this.#isStopped) {
         this.#isAsked = false;
         if (this.#host.maySettle()) await this.#settleNew();
+        await this.#rest();
       }
     } catch (cause) {
       // The next write starts another try.
@@ -91,6 +107,17 @@ export class ConflictSettler {
     } finally {
       this.#running = undefined;
     }
+  }
+
+  #oweRest(begunMs: number): void {
+    const nowMs = performance.now();
+    const restedAtMs = Math.max(this.#restedAtMs, nowMs) + restPerWork * (nowMs - begunMs);
+    this.#restedAtMs = Math.min(restedAtMs, nowMs + restMsMax);
+  }
+
+  async #rest(): Promise<void> {
+    const restMs = this.#restedAtMs - performance.now() - owedMsMax;
+    if (restMs > 0) await sleep(restMs, undefined, { signal: this.#stopping.signal });
   }
 
   async #settleNew(): Promise<void> {
@@ -116,7 +143,9 @@ export class ConflictSettler {
     for (let choice = 0; !this.#isStopped; choice++) {
       let isOver = true;
       await this.#host.rework(id, (turn) => {
+        const begunMs = performance.now();
         isOver = settleInTurn(turn, id, { choice, rule }, this.#host.settings());
+        if (rule === 'text') this.#oweRest(begunMs);
       });
       if (isOver) return;
       await nextTurn();
