@@ -79,7 +79,8 @@ export function sharedText(doc: Doc): string {
 
 /** A document for Yjs. It keeps deleted text, because the history shows it. */
 export function emptyText(): Doc {
-  return new Doc({ gc: false });
+  // Only documents within documents need a name of their own, and drawing it takes longer than opening a short text.
+  return new Doc({ gc: false, guid: textMember });
 }
 
 /** A copy of the text, with the edits of this state. */
