@@ -43,6 +43,7 @@ export class SyncNode {
       rule: this.#rule,
       instance: 'simulated',
       anew: position === undefined,
+      rewound: node !== this.name && Number(since) > 0,
       documents: [
         ...ids.map((id) => this.read(id)),
         ...rows.map(({ id }) => this.read(id, recentGenerations)),

@@ -141,6 +141,7 @@ export class Phone {
     this.#after(this.#random.between(1, 60), () => {
       if (!this.#random.chance(this.loss)) return arrive();
       this.node = this.#random.pick(this.#nodes);
+      this.#receipts.doubt();
       this.step({ kind: 'ended', trouble: { state: 'offline', reason: 'lost' } });
     });
   }

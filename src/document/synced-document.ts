@@ -42,6 +42,8 @@ export interface SyncOpening {
   readonly instance: string;
   /** The node begins with the first document. The device forgets those that have not come by the end. */
   readonly anew: boolean;
+  /** The node's feed does not have the device's position, so the node may lack edits that the device has sent. */
+  readonly rewound?: boolean;
 }
 
 /** All changes up to `position` have been sent. The last line of an answer has `end`. */

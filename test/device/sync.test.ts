@@ -323,6 +323,27 @@ describe('the replica', () => {
   });
 });
 
+it('offers its last edits again after a broken line, because another node may answer at the same address', async () => {
+  const { name, remote } = await world.database();
+  let behind: 'forgetful' | 'none' | 'sound' = 'forgetful';
+  const { notes } = world.phone('ann', name, {
+    async fetch(url, init) {
+      if (behind === 'none') throw new TypeError('no network');
+      return behind === 'forgetful' && String(url).endsWith('_bulk_docs')
+        ? Response.json([])
+        : fetch(url, init);
+    },
+  });
+  await notes.synced();
+  await notes.put({ _id: 'a' });
+  await notes.sent();
+  behind = 'none';
+  await remote.put({ _id: 'b' });
+  await expect.poll(() => notes.sync.state).toBe('offline');
+  behind = 'sound';
+  await expect.poll(() => idsIn(remote)).toEqual(['a', 'b']);
+});
+
 // This comes last, because it ends a node.
 it('gives the next node an edit that the leader took and never passed on', async () => {
   const { name, remote } = await world.database();
@@ -331,6 +352,7 @@ it('gives the next node an edit that the leader took and never passed on', async
     fetch: async (url, init) => (url === lost ? Response.json([]) : fetch(url, init)),
   });
   const { ann, ben } = await world.pair({ n: 0 }, {});
+  await notes.synced();
   await notes.put({ _id: 'a' });
   await notes.sent();
   expect(await idsIn(remote)).toEqual([]);

@@ -111,7 +111,8 @@ export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
   const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
   const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
   const kept = new Set([
-    ...sides,
+    // The live leaves come first. The version of a tombstone tells that the deletion was made here.
+    ...graph.leaves.map(({ revision }) => revision),
     ...baseOfSides(graph),
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
     ...[...revisionsToSend(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),

@@ -1,8 +1,14 @@
 /** Turns a part of an answer of `_sync`, up to a mark, into one change of the replica. */
 
-import type { SyncedDocument, SyncMark, SyncOpening } from '../../document/synced-document.ts';
+import { isLeaf } from '../../document/revision-graph.ts';
+import {
+  readHistory,
+  type SyncedDocument,
+  type SyncMark,
+  type SyncOpening,
+} from '../../document/synced-document.ts';
 import { receive } from './arrivals.ts';
-import { type Entry, forgotten, isUnsent, sidesIn, type Writing } from './entry.ts';
+import { type Entry, forgotten, isUnsent, type Writing } from './entry.ts';
 import { unsentAgain } from './offers.ts';
 import type { Change, Pages } from './pages.ts';
 
@@ -12,11 +18,11 @@ export interface Pulled extends SyncOpening, SyncMark {
 
 /** Undefined when there is no news. */
 export function changeFor(pages: Pages, pulled: Pulled, writing: Writing): Change | undefined {
-  const { anew, documents, end, instance, position, rule } = pulled;
+  const { anew, documents, end, instance, position, rewound, rule } = pulled;
   const { facts } = pages;
   const refillsFrom = anew ? facts.sequence : facts.refillsFrom;
   const changed = new Map<string, Entry>(
-    facts.instance && facts.instance !== instance ? ownEditsOf(pages) : [],
+    rewound || (facts.instance ?? instance) !== instance ? ownEditsOf(pages) : [],
   );
   for (const document of documents) {
     const before = changed.get(document.id) ?? pages.entry(document.id);
@@ -35,11 +41,14 @@ export function changeFor(pages: Pages, pulled: Pulled, writing: Writing): Chang
   return { entries: [...changed.values()], facts: { instance, position, rule, ...progress } };
 }
 
-/** The database was made anew, perhaps from a backup. This device may have the last copy of its own edits. */
+/**
+ * The database was made anew, or its data was put back from a copy. This device may have the last copy of its own edits. The node
+ * sends all documents again, so the edits that it has stop being unsent without a push.
+ */
 function ownEditsOf({ entries }: Pages): (readonly [string, Entry])[] {
   return [...entries].flatMap(([id, entry]) => {
-    const own = sidesIn(entry)
-      .filter(({ isOwn }) => isOwn)
+    const own = entry.versions
+      .filter(({ isOwn, rev }) => isOwn && isLeaf(readHistory(entry.history), rev))
       .map(({ rev }) => rev);
     return own.length > 0 ? [[id, unsentAgain(entry, own)] as const] : [];
   });

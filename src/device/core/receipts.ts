@@ -37,6 +37,11 @@ export class Receipts {
     });
   }
 
+  /** The line broke. The node may come back with less than it took, and another one may answer at its address. */
+  doubt(): void {
+    this.#node = undefined;
+  }
+
   moveTo(node: string | undefined): void {
     if (node !== this.#node) this.#taken.clear();
     this.#node = node;

@@ -62,7 +62,7 @@ async function store(
         return fits ? changeFor(pages, pulled, replica.writing(pulled.rule)) : undefined;
       }, 'relaxed');
       if (!fits) return 'more';
-      opening = { ...opening!, anew: false };
+      opening = { ...opening!, anew: false, rewound: false };
       ({ end, position } = line);
     }
   }

@@ -62,7 +62,9 @@ export function keepInSync(link: Link, news: NewsLine, show: (standing: Standing
 
   function fail(error: unknown): void {
     if (!signal.aborted) onFault(error);
-    step({ kind: 'ended', trouble: troubleFrom(error) });
+    const trouble = troubleFrom(error);
+    if (trouble.state === 'offline') receipts.doubt();
+    step({ kind: 'ended', trouble });
   }
 
   const stop = replica.subscribe(() => {

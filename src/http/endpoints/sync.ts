@@ -51,7 +51,8 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   const start = resumedPosition(member(body, 'position'), first);
   const answer = new StreamedAnswer(exchange, { contentType: 'application/x-ndjson' });
   const instance = instanceStartTime(exchange, database);
-  addLine(answer, { rule: ruleOf(exchange, database), instance, anew: start === first });
+  const rewound = Number.parseInt(start.since, 10) > 0 && !database.readThrough(start.since);
+  addLine(answer, { rule: ruleOf(exchange, database), instance, anew: start === first, rewound });
   for (const id of ids) {
     await answer.turn();
     const document = database.readSynced(id);
