@@ -104,10 +104,12 @@ describe.each([
     for (const end = Date.now() + 1_000; Date.now() < end; ) await anna.keyboard.type('!', { delay: keyMs });
     await killChromium(context);
     context = await launchProfile(directory);
-    // The browser writes cookies to the disk only now and then. This makes the next step certain.
-    await context.clearCookies();
-    // The browser may have lost `localStorage`, too. The app then finds Anna in the replica, and loads itself again.
+    // The browser writes cookies and `localStorage` to the disk only now and then. This makes their loss certain.
     const first = context.pages()[0]!;
+    await context.clearCookies();
+    await first.goto(`${stage.url}/nodes.json`);
+    await first.evaluate('localStorage.clear()');
+    // The app finds Anna in IndexedDB, and loads itself again.
     await first.goto(`${stage.url}/${app}/#${at}`, { waitUntil: 'commit' });
     await first.getByRole('article').getByText('Plan:').waitFor();
     await first.close();
