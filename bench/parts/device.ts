@@ -29,7 +29,8 @@ async function measure(
     minify: true,
   });
   async function inNewPage(work: string, name: string, waitMs = 0) {
-    await page.goto(url);
+    // The node's root leads a browser to the console, which allows no other scripts.
+    await page.goto(`${url}/_up`);
     await page.addScriptTag({ path: createRequire(import.meta.url).resolve('pouchdb/dist/pouchdb.min.js') });
     await page.addScriptTag({ content });
     await sleep(waitMs);
