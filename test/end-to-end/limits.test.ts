@@ -317,7 +317,7 @@ if (isLarge)
       expect((await text(answer)).length).toBeGreaterThan(limits.documentBytesMax);
     });
 
-    test('gets a heartbeat on an idle feed, which stays open', async () => {
+    test('gets a heartbeat on an idle feed, which stays open', async ({ expect }) => {
       const database = await newDatabase('single-leader');
       const answer = await send('GET', `${database}/_changes?feed=continuous&heartbeat=true`);
       const parts: string[] = [];
