@@ -1,5 +1,6 @@
 /**
- * Sends the new documents of one moment in one request, and so the plain `get` calls. A request costs both sides many times as much as a row in it.
+ * Sends the new documents of one moment in one request, and the plain `get` calls in another. A request costs both sides many times
+ * as much as a row in it.
  *
  * 1. No call waits for a timer or for another call's answer, and a call that comes alone goes alone.
  * 2. A call that the shared request did not settle is sent again alone, so its error is the one that it would have had anyway.
@@ -16,8 +17,9 @@ const rowsMax = 32;
 const rowLengthMax = 16_384;
 
 /**
- * In Node a moment lasts until the answers that have arrived are read. Loops that got their answers one by one then join, where a
- * shorter moment would keep them apart for ever. Pages have no such hook. It is taken early, because fake timers replace it.
+ * In Node a moment lasts until the process has read all answers that have arrived. With a shorter moment, loops that once got their
+ * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
+ * the fake timers of a test replace it.
  */
 const atEndOfMoment = (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate ?? queueMicrotask;
 
