@@ -126,7 +126,9 @@ class FeedReader {
     const from = keys.ofNumber(keyKinds.sequence, this.place + 1);
     const range: KeyRange = keys.range(keyKinds.sequence, from, keys.ofNumber(keyKinds.sequence, end + 1));
     if (this.#left > 0 && this.place < end) {
-      const isNear = !descending && end - this.place <= Math.min(nearPlacesMax, this.#left);
+      // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
+      const mayRush = !descending && this.#query.includeDocuments !== true;
+      const isNear = mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left);
       const chunks = isNear
         ? [this.#entriesUpTo(end)]
         : store.scan(range, { reverse: descending, ...this.#scanLimit() });
