@@ -241,6 +241,8 @@ function collect(exchange: Exchange, bytesMax: number): Promise<Buffer> {
     };
     request.on('data', onData).on('end', onEnd).on('close', onClose);
     shared.bodies.watch(arrival);
+    // The client may have gone while its request was checked. No event tells that again.
+    if (request.destroyed) onClose();
   });
 }
 
@@ -322,6 +324,7 @@ async function* arriving(
   const onClose = (): void => settle(new ClientGone());
   request.on('data', onData).on('end', onEnd).on('close', onClose);
   shared.bodies.watch(arrival);
+  if (request.destroyed) onClose();
   try {
     while (true) {
       const chunk = queue.shift();
