@@ -301,8 +301,9 @@ function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
   }
   try {
     shared.bodies.mustBeWhole(request);
+    if (request.destroyed) throw new ClientGone();
   } catch (cause) {
-    outgoing.destroy(cause as TercetError);
+    outgoing.destroy(cause as TercetError | ClientGone);
     return;
   }
   if (expectsContinue) response.writeContinue();
@@ -329,7 +330,8 @@ function relayAnswer(exchange: Exchange, reply: IncomingMessage): void {
 async function passOn({ response, shared }: Exchange, reply: IncomingMessage): Promise<void> {
   const answer = { response, target: response };
   // Once the client is gone no one reads the rest, and a live feed would go on for ever.
-  response.once('close', () => reply.destroy());
+  if (response.destroyed) reply.destroy();
+  else response.once('close', () => reply.destroy());
   try {
     for await (const chunk of reply) await shared.answers.writeAndRest(answer, [chunk]);
     await shared.answers.end(answer, []);
