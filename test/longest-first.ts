@@ -7,9 +7,13 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const longest = [
   'test/end-to-end/dev.test.ts',
   'test/scenarios/simulation.test.ts',
-  'test/apps/',
-  'test/end-to-end/',
   'test/package.test.ts',
+  'test/client/suite.test.ts',
+  'test/apps/',
+  'test/console/',
+  'test/device/',
+  'test/end-to-end/',
+  'test/client/',
   'test/scenarios/',
   'test/conformance/',
 ];
