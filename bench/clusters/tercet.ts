@@ -47,7 +47,7 @@ export function tercetCluster(profileDirectory: string | undefined, strategy: St
         stop,
       } = await startAll(programs, async () => {
         const found = await prepare(members, query);
-        return isRegion ? regionLeader(members) : found;
+        return isRegion && found ? regionLeader(members) : found;
       });
       return { addresses: members.map(({ port }) => local(port)), leader: local(leader.port), pids, stop };
     },
