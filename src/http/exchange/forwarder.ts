@@ -301,9 +301,12 @@ function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
   }
   try {
     shared.bodies.mustBeWhole(request);
-    if (request.destroyed) throw new ClientGone();
   } catch (cause) {
-    outgoing.destroy(cause as TercetError | ClientGone);
+    outgoing.destroy(cause as TercetError);
+    return;
+  }
+  if (request.destroyed) {
+    outgoing.destroy(new ClientGone());
     return;
   }
   if (expectsContinue) response.writeContinue();
