@@ -9,6 +9,7 @@ import type { DocumentReader } from '../../database/joined-reads.ts';
 import type { WriteOptions } from '../../database/writes.ts';
 import type { TercetError } from '../../errors.ts';
 import type { Mark } from '../../replication/session-marks.ts';
+import type { Tenant } from '../../runtime/time-slices.ts';
 import type { LeaderServices, Principal, Services } from '../../services/services.ts';
 import { parseTarget } from '../input/path.ts';
 import { parseQuery, type Query } from '../input/query.ts';
@@ -180,6 +181,12 @@ export class Exchange {
     this.query = parseQuery(target.query);
     this.expectsContinue = expectsContinue;
     this.takeOver = takeOver;
+  }
+
+  /** Whose work this request is, where work is shared fairly: the user's, or without a name the address's. */
+  get tenant(): Tenant {
+    const { name } = this.principal;
+    return name === undefined ? `address:${this.request.socket.remoteAddress}` : `user:${name}`;
   }
 
   get writeOptions(): WriteOptions {

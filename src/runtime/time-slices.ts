@@ -1,0 +1,90 @@
+/**
+ * Shares the main thread fairly. Work that may be long, or may come in great numbers, asks between its steps whether the present
+ * time slice is over, and then waits in the queue of its tenant:
+ *
+ *     for (const row of rows) {
+ *       handle(row);
+ *       const pause = yieldIfDue(tenant);
+ *       if (pause !== undefined) await pause;
+ *     }
+ *
+ * The event loop looks for new requests, frames of peers and timers after every slice or two. Tenants get slices in turn, so a
+ * thousand requests of one user get as much time as one request of another. A tenant who has not waited lately goes before all busy
+ * ones, as a sparse flow does in fq_codel: a single read waits for one slice, however many tenants are busy.
+ *
+ * A step cannot be interrupted, so each has to be short. Work that waits here may be overtaken by later work, also of its own
+ * tenant. The state belongs to the module, because all nodes of a process share one thread.
+ */
+
+import { performance } from 'node:perf_hooks';
+import { setImmediate } from 'node:timers';
+
+/** Who pays for work: a user, the address of a client without a name, or a database for work in the background. */
+export type Tenant = `${'user' | 'address' | 'database'}:${string}`;
+
+const sliceMs = 5;
+
+/** Undefined: no slice has begun since the event loop last looked for events. */
+let sliceEndsAt: number | undefined;
+/** The waiting work of each tenant, oldest first. Both maps are in the order of their turns, and a tenant is in one at most. */
+const sparse = new Map<Tenant, Set<() => void>>();
+const busy = new Map<Tenant, Set<() => void>>();
+
+/** Undefined: the work may go on at once. Otherwise it has to await the result first. */
+export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
+  const now = performance.now();
+  if (sliceEndsAt === undefined) {
+    sliceEndsAt = now + sliceMs;
+    setImmediate(beginRound);
+  }
+  if (now < sliceEndsAt) return undefined;
+  return new Promise((goOn) => {
+    const queue = busy.get(tenant) ?? sparse.get(tenant);
+    if (queue === undefined) sparse.set(tenant, new Set([goOn]));
+    else queue.add(goOn);
+  });
+}
+
+/** Runs pure code to its end. The code is a generator that yields wherever it may be interrupted. */
+export async function runInSlices<Result>(tenant: Tenant, steps: Iterator<unknown, Result>): Promise<Result> {
+  for (;;) {
+    const pause = yieldIfDue(tenant);
+    if (pause !== undefined) await pause;
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+function beginRound(): void {
+  if (sparse.size === 0 && busy.size === 0) {
+    sliceEndsAt = undefined;
+    return;
+  }
+  setImmediate(beginRound);
+  void serve(sparse).then(() => serve(busy));
+}
+
+/** Gives the tenants of a list their slices, until they have used the time of one slice together. */
+async function serve(tenants: Map<Tenant, Set<() => void>>): Promise<void> {
+  const endsAt = performance.now() + sliceMs;
+  for (const [tenant, queue] of tenants) {
+    const now = performance.now();
+    if (now >= endsAt) return;
+    tenants.delete(tenant);
+    // A tenant stays busy until its turn finds nothing to do. Otherwise work that pauses for a moment would always go first.
+    if (queue.size === 0) continue;
+    busy.set(tenant, queue);
+    sliceEndsAt = now + sliceMs;
+    for (const goOn of queue) {
+      queue.delete(goOn);
+      goOn();
+      await promisesSettled();
+      if (performance.now() >= sliceEndsAt) break;
+    }
+  }
+}
+
+/** Resolves when the work that was let go has come to its next real wait: a tick asked for by a microtask follows all microtasks. */
+function promisesSettled(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+}
