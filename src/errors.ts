@@ -200,6 +200,8 @@ export type WriteOutcome = 'did_not_happen' | 'unknown';
 
 export interface FailureDetails {
   readonly retryAfterSeconds?: number;
+  /** The name of the limit that refuses the request, as the table of limits has it. */
+  readonly limit?: string;
 }
 
 /** An operating error on its way to a client: one row of the table, with a reason of its own if it has a better one. */
@@ -211,6 +213,8 @@ export class TercetError extends Error {
   readonly writeOutcome: WriteOutcome;
   /** After this time another attempt may help. It becomes the answer's `Retry-After`. */
   readonly retryAfterSeconds: number | undefined;
+  /** The limit that refused the request. The metrics count refusals by it. */
+  declare readonly limit: string | undefined;
 
   constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: FailureDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
@@ -220,6 +224,7 @@ export class TercetError extends Error {
     this.error = row.error;
     this.reason = reason ?? row.reason;
     this.retryAfterSeconds = details.retryAfterSeconds;
+    this.limit = details.limit;
     this.writeOutcome = code === 'write_outcome_unknown' ? 'unknown' : 'did_not_happen';
   }
 }

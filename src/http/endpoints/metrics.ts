@@ -85,6 +85,7 @@ function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
   const { databases, node } = services;
   const methods = [...counters.methods].map(([method, value]) => ({ labels: { method }, value }));
   const statuses = [...counters.statuses].map(([code, value]) => ({ labels: { code: String(code) }, value }));
+  const refusals = [...counters.refusals].map(([limit, value]) => ({ labels: { limit }, value }));
   const isWritable = node.storeHealth().kind === 'writable';
   const { lost = 0, mendedBytes = 0 } = node.storeDamage?.() ?? {};
   return [
@@ -110,6 +111,7 @@ function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
     gauge('live_feeds', 'Changes feeds that are held open.', { value: feeds.size }),
     counter('http_requests_total', 'Requests by method.', methods),
     counter('http_responses_total', 'Answers by status.', statuses),
+    counter('limit_refusals_total', 'Requests and connections that a limit refused, by its name.', refusals),
     durations(counters),
   ];
 }

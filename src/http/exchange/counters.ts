@@ -4,6 +4,8 @@ export interface Counters {
   requests: number;
   readonly methods: Map<string, number>;
   readonly statuses: Map<number, number>;
+  /** By the name of the limit that refused. */
+  readonly refusals: Map<string, number>;
   /**
    * Answers that began within each of {@link durationBounds}, but not within the bound before it. The last count is for all
    * later ones.
@@ -25,6 +27,7 @@ export function createCounters(): Counters {
     requests: 0,
     methods: new Map(),
     statuses: new Map(),
+    refusals: new Map(),
     durationCounts: durationCounts(),
     durationSum: 0,
   };
@@ -47,4 +50,8 @@ export function countRequest(counters: Counters, method: string): void {
 
 export function countStatus(counters: Counters, status: number): void {
   counters.statuses.set(status, (counters.statuses.get(status) ?? 0) + 1);
+}
+
+export function countRefusal(counters: Counters, limit: string): void {
+  counters.refusals.set(limit, (counters.refusals.get(limit) ?? 0) + 1);
 }

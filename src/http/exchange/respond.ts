@@ -4,7 +4,7 @@ import { gzip } from 'node:zlib';
 import { failure, TercetError, type WriteOutcome } from '../../errors.ts';
 import { hasBody, lingerThenCut } from './body.ts';
 import { corsHeaders } from './cors.ts';
-import { countDuration, countStatus } from './counters.ts';
+import { countDuration, countRefusal, countStatus } from './counters.ts';
 import { namesTag } from './entity-tag.ts';
 import { ClientGone, type Exchange } from './exchange.ts';
 
@@ -140,6 +140,7 @@ export function sendError(exchange: Exchange, error: TercetError, headers: Heade
     // A client that was not told to continue will not send its body, so the start of its next request could not be found.
     if (exchange.expectsContinue) response.shouldKeepAlive = false;
   }
+  if (error.limit !== undefined) countRefusal(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
   if (error.code === 'not_leader') all = [...all, leaderHeader, leaderAddress(exchange)];
