@@ -9,6 +9,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { basic } from '../../src/client/http-requests.ts';
 import { freePorts } from '../ports.ts';
 import { openHarness, type TestNode, waitUntil } from './harness.ts';
 
@@ -28,11 +29,14 @@ interface StoredDatabase {
 /** `sinceRegions` has the answers of queries and functions for each database, and under `pages` a live text. */
 type Picture = Readonly<Record<string, StoredDatabase>> & {
   readonly sinceRegions?: Readonly<Record<string, object>>;
+  /** What two users who signed up read of their databases, and the answer to a repeated transaction. */
+  readonly sincePeople?: object;
 };
 
 const releases = [
   { release: '7ee47a3', regions: undefined },
   { release: '35f39a2', regions: ['seoul', 'seoul', 'oregon'] },
+  { release: '40e4e54', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true },
 ];
 const databases = ['ledger', 'quick', 'shared', 'carts', 'last'];
 const authorization = `Basic ${Buffer.from('admin:secret').toString('base64')}`;
@@ -57,7 +61,7 @@ function pathOf(id: string): string {
   return id.startsWith('_design/') ? id : encodeURIComponent(id);
 }
 
-describe.each(releases)('stored by $release', ({ regions, release }) => {
+describe.each(releases)('stored by $release', ({ hasPeople, regions, release }) => {
   const harness = openHarness();
   const nodes: TestNode[] = [];
   let directory: string;
@@ -162,6 +166,38 @@ describe.each(releases)('stored by $release', ({ regions, release }) => {
         const { versions } = await shown<{ versions: unknown[] }>(node, '/pages/_collaborate/home');
         const cors = await shown(node, '/_node/_local/_config/cors/origins');
         expect({ text, versions: versions.length > 0, cors }).toEqual(picture.sinceRegions!.pages);
+      }
+    });
+  }
+
+  if (hasPeople) {
+    test("users' databases keep their rights, and a repeated transaction is recognised", async () => {
+      const sale = {
+        reads: { lamp: null },
+        docs: [
+          { _id: 'lamp', left: 19 },
+          { _id: 'order-7', item: 'lamp' },
+        ],
+      };
+      for (const node of nodes) {
+        const diary = async (reader: string, owner: string) => {
+          const answer = await fetch(`${node.url}/userdb-${Buffer.from(owner).toString('hex')}/diary`, {
+            headers: { authorization: basic(reader, `secret of ${reader}`) },
+          });
+          return ((await answer.json()) as { text?: string }).text ?? answer.status;
+        };
+        const repeated = await fetch(`${node.url}/shop/_transact`, {
+          method: 'POST',
+          headers: { authorization, 'content-type': 'application/json', 'idempotency-key': 'sale 7' },
+          body: JSON.stringify(sale),
+        });
+        expect({
+          own: await diary('지영', '지영'),
+          shared: await diary('지영', 'cara'),
+          closed: await diary('cara', '지영'),
+          repeated: { status: repeated.status, body: await repeated.json() },
+          strategy: await shown(node, '/_node/_local/_config/couch_peruser/strategy'),
+        }).toEqual(picture.sincePeople);
       }
     });
   }
