@@ -5,6 +5,7 @@
  * for the command and for programs that embed a node.
  */
 
+import { unknownNameText } from './nearest-name.ts';
 import { type PerUserOptions, perUserSettings } from './per-user-settings.ts';
 
 export const limits = {
@@ -138,6 +139,8 @@ export interface NodeOptions extends PerUserOptions {
   readonly cluster?: string;
   /** Server admins: name → password. Without one everybody is admin, and the node listens on loopback only. */
   readonly admins?: Readonly<Record<string, string>>;
+  /** Opens a data directory that has had an admin without one; without this option the node refuses to start. */
+  readonly noAdmin?: boolean;
   /** A shared secret, by which nodes prove themselves to each other. Needed as soon as a peer is not on loopback. */
   readonly secret?: string;
   /** File with the node's certificate in PEM form, and those of the authorities between. With it the node speaks HTTPS. */
@@ -213,6 +216,7 @@ export interface NodeSettings {
   readonly topology: Topology;
   readonly cluster: string | undefined;
   readonly admins: ReadonlyMap<string, string>;
+  readonly noAdmin: boolean;
   readonly secret: string | undefined;
   readonly tls: TlsSettings;
   readonly corsOrigins: readonly string[];
@@ -227,7 +231,8 @@ export interface NodeSettings {
 /** An option that a node cannot follow. The message says what to do next. */
 export class OptionsError extends Error {
   constructor(message: string) {
-    super(message);
+    // Messages quote what was given, and a URL may have a password in it.
+    super(message.replaceAll(/("(?:[^\s"]*?\/\/)?[^\s":]*:)[^\s"]*@/g, '$1*****@'));
     this.name = 'OptionsError';
   }
 }
@@ -236,11 +241,49 @@ const secretLengthMin = 16;
 const sessionMinutesMax = 366 * 24 * 60;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 
+/** The compiler keeps this list complete. */
+const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserOptions>, true>> = {
+  admins: true,
+  advertise: true,
+  cluster: true,
+  console: true,
+  copy: true,
+  corsOrigins: true,
+  dataDirectory: true,
+  followerWrites: true,
+  join: true,
+  leaderChoice: true,
+  limits: true,
+  listen: true,
+  logLevel: true,
+  memory: true,
+  name: true,
+  noAdmin: true,
+  peers: true,
+  readLease: true,
+  region: true,
+  secret: true,
+  sessionMinutes: true,
+  tlsCa: true,
+  tlsCert: true,
+  tlsKey: true,
+  tlsOptional: true,
+  topology: true,
+};
+
+/** JavaScript has no compiler that finds `admin` in place of `admins`, and such a node would be open to everybody. */
+function refuseUnknown(what: string, given: object, known: readonly string[]): void {
+  const name = Object.keys(given).find((each) => !known.includes(each));
+  if (name !== undefined) throw new OptionsError(unknownNameText(what, name, known));
+}
+
 /**
  * Fills in the defaults, and checks the rules between options.
  * @throws OptionsError
  */
 export function resolveOptions(options: OpenOptions): NodeSettings {
+  const perUserNames = Object.values(perUserSettings).map(({ option }) => option);
+  refuseUnknown('option', options, [...Object.keys(optionNames), ...perUserNames]);
   const name = options.name ?? 'n1';
   if (!isNodeName(name)) {
     throw new OptionsError(
@@ -264,6 +307,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
     topology: checkedTopology(options.topology ?? 'all'),
     cluster: options.cluster,
     admins: checkedAdmins(options.admins ?? {}),
+    noAdmin: options.noAdmin === true,
     secret: options.secret,
     tls: tlsSettings(options),
     corsOrigins: (options.corsOrigins ?? []).map(originOf),
@@ -292,7 +336,18 @@ function checkedTopology(topology: Topology): Topology {
 }
 
 /** A node that others can reach must be protected before it starts, not after somebody has found it. */
-function checkSafety({ copy, isListening, listen, admins, join, peers, secret }: NodeSettings): void {
+function checkSafety({
+  copy,
+  isListening,
+  listen,
+  admins,
+  noAdmin,
+  join,
+  peers,
+  secret,
+}: NodeSettings): void {
+  if (noAdmin && admins.size > 0)
+    throw new OptionsError('A node has an admin (--admin) or none (--no-admin): keep one.');
   if (!isListening && (peers.length > 0 || join !== undefined))
     throw new OptionsError(
       'Peers reach a node at its port: leave out `listen: false`, or `peers` and `join`.',
@@ -435,8 +490,10 @@ export function nodeUrl(text: string): string | undefined {
 }
 
 function checkedAdmins(admins: Readonly<Record<string, string>>): ReadonlyMap<string, string> {
+  if (Object.prototype.toString.call(admins) !== '[object Object]')
+    throw new OptionsError("`admins` is an object of names with passwords: write { anna: 'secret' }.");
   for (const [name, password] of Object.entries(admins)) {
-    if (name === '' || password === '' || name.includes(':')) {
+    if (name === '' || !password || name.includes(':')) {
       throw new OptionsError('An admin needs a name and a password: write --admin USER:PASSWORD.');
     }
   }
@@ -483,6 +540,7 @@ export function originOf(text: string): string {
 }
 
 function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
+  refuseUnknown('limit', overrides, adjustableLimits);
   const resolved: Record<string, number> = {};
   for (const name of adjustableLimits) {
     const value = overrides[name] ?? limits[name];

@@ -276,6 +276,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
 
   await parts.start();
   tellOfOpenPeers(peers(), log);
+  if (settings.admins.size === 0) log.info({}, 'this node has no admin, so everybody may do everything');
   log.info({ url, data: dataDirectory, peers: peerNames() }, 'listening');
   return {
     name,

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OptionsError } from '../config.ts';
-import { helpText, nearest, readFlags } from './flags.ts';
+import { nearest } from '../nearest-name.ts';
+import { helpText, readFlags } from './flags.ts';
 
 const table = {
   port: { value: 'PORT', help: 'Where to listen.' },

@@ -8,6 +8,7 @@
  */
 
 import { OptionsError } from '../config.ts';
+import { unknownNameText } from '../nearest-name.ts';
 
 export interface Flag {
   /** The name of the value in the help text. A flag without one is on or off. */
@@ -49,8 +50,12 @@ export function readFlags(
       operands.push(argument);
       continue;
     }
-    if (name === undefined)
-      throw new OptionsError(`"${argument}" is not a flag: flags start with "--"; see --help.`);
+    if (name === undefined) {
+      // A stray word may be a password that a space has parted from its name.
+      const secret = [...values.keys()].find((given) => table[given]?.value?.includes('PASSWORD'));
+      const word = secret === undefined ? `"${argument}"` : `A word after --${secret}`;
+      throw new OptionsError(`${word} is not a flag: flags start with "--"; see --help.`);
+    }
     const flag = ownFlag(table, name);
     if (flag === undefined)
       throw unknown(
@@ -81,40 +86,9 @@ function ownFlag(table: FlagTable, name: string): Flag | undefined {
   return Object.hasOwn(table, name) ? table[name] : undefined;
 }
 
-/** The error for a name that is not in a closed list; it suggests the most similar known name. */
+/** The error for a name that is not in a closed list. */
 export function unknown(what: string, name: string, known: readonly string[]): OptionsError {
-  const near =
-    nearest(name, known) ??
-    known.find((candidate) => candidate.startsWith(name) || name.startsWith(candidate));
-  const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
-  return new OptionsError(`There is no ${what} ${name}: ${hint}`);
-}
-
-/** The known name that needs the fewest edits, if these are few enough for a typing mistake. */
-export function nearest(
-  name: string,
-  known: readonly string[],
-  editsMax = Math.max(2, Math.floor(name.length / 3)),
-): string | undefined {
-  const ranked = known
-    .map((candidate) => ({ candidate, distance: editDistance(name, candidate) }))
-    .sort((left, right) => left.distance - right.distance);
-  const best = ranked[0];
-  return best !== undefined && best.distance <= editsMax ? best.candidate : undefined;
-}
-
-/** Levenshtein distance: insertions, deletions and replacements of one character. */
-function editDistance(left: string, right: string): number {
-  let row = Array.from({ length: right.length + 1 }, (_, index) => index);
-  for (const [index, character] of [...left].entries()) {
-    const next = [index + 1];
-    for (let column = 1; column <= right.length; column += 1) {
-      const replaced = row[column - 1]! + (character === right[column - 1] ? 0 : 1);
-      next.push(Math.min(replaced, row[column]! + 1, next[column - 1]! + 1));
-    }
-    row = next;
-  }
-  return row[right.length]!;
+  return new OptionsError(unknownNameText(what, name, known));
 }
 
 /** The help text of a command: its usage, what it does, its flags. */

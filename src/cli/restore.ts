@@ -1,10 +1,11 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
 import { OptionsError } from '../config.ts';
+import { nearest } from '../nearest-name.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
-import { type FlagTable, helpText, nearest, readFlags } from './flags.ts';
+import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
 import { RestoreReport } from './restore-report.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';

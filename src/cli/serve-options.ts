@@ -10,7 +10,8 @@ import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError 
 import { withPlainNumbers } from '../document/exact-number.ts';
 import { readJsonText } from '../document/json-text.ts';
 import { EncodingFault } from '../document/text-encoding.ts';
-import { type FlagTable, nearest, readFlags, unknown } from './flags.ts';
+import { nearest } from '../nearest-name.ts';
+import { type FlagTable, readFlags, unknown } from './flags.ts';
 
 export const serveFlags = {
   node: { value: 'NAME', help: 'Name of this node, unique in its cluster (default n1).' },
@@ -101,6 +102,7 @@ export const serveFlags = {
 const onceFlags = {
   'new-cluster': { help: "Make a copy of a node's data directory a cluster of its own." },
   moved: { help: 'The data directory comes from another place, where nobody will start it again.' },
+  'no-admin': { help: 'Open a data directory that has had an admin to everybody on this machine.' },
 } as const satisfies FlagTable;
 export const allServeFlags = { ...serveFlags, ...onceFlags };
 
@@ -136,7 +138,8 @@ export function readServeOptions({ argv, environment, readFile }: OptionSources)
   const settings: Settings = { ...file.settings, ...fromEnvironment, ...fromFlags };
   const secret = readSecret(fromFlags, environment, settings, readFile);
   const copy = copyChoice(read.values);
-  return { kind: 'options', options: { ...toOptions(settings, file.limits, secret), ...(copy && { copy }) } };
+  const once = { ...(copy && { copy }), ...(read.values.has('no-admin') && { noAdmin: true }) };
+  return { kind: 'options', options: { ...toOptions(settings, file.limits, secret), ...once } };
 }
 
 function toOptions(

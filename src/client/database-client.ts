@@ -296,10 +296,15 @@ export class DatabaseClient<Body extends object> {
    * @example await notes.setAccess({ members: { names: ['anna'], roles: ['staff'] } });
    */
   async setAccess(rights: Access, options: Call = {}): Promise<void> {
+    let members = rights.members === 'everybody' ? {} : rights.members;
     // A misspelt word would open the database to everybody.
-    if (!rights.members || Object.keys(rights.members).some((name) => name !== 'names' && name !== 'roles'))
+    if (!members || Object.keys(members).some((name) => name !== 'names' && name !== 'roles'))
       throw refusal('Access needs members: { names, roles }.');
-    await this.#json({ ...options, method: 'PUT', path: '/_security', body: rights, write: 'idempotent' });
+    // Empty lists would open it, too. Only server admins have this role.
+    if (Object.keys(members).length && !members.names?.length && !members.roles?.length)
+      members = { roles: ['_admin'] };
+    const body = { ...rights, members };
+    await this.#json({ ...options, method: 'PUT', path: '/_security', body, write: 'idempotent' });
   }
 
   #json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {

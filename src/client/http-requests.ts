@@ -32,7 +32,7 @@ export class HttpRequests {
   readonly #exactNumbers: boolean;
 
   constructor(url: string, { credentials, exactNumbers = false, fetch: ownFetch, headers }: Settings) {
-    this.#base = url.replace(/\/+$/, '');
+    this.#base = baseUrl(url);
     // Browsers refuse a `fetch` that is called as a method of another object.
     this.#fetch = (input, init) => (ownFetch ?? fetch)(input, init);
     this.#exactNumbers = exactNumbers;
@@ -80,6 +80,12 @@ export class HttpRequests {
       ...(isInPage && { cache: 'no-store' }),
     });
   }
+}
+
+/** `fetch` refuses a URL with a password, and repeats the password in its error. */
+export function baseUrl(url: string): string {
+  if (/\/\/[^/]*@/.test(url)) throw new TypeError('Give name and password as `credentials`, not in the URL.');
+  return url.replace(/\/+$/, '');
 }
 
 export async function errorOf(response: Response): Promise<RequestError> {

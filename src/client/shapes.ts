@@ -238,8 +238,8 @@ interface People {
 }
 
 export interface Access {
-  /** They read and write documents. `{}` opens the database to everybody. */
-  readonly members: People;
+  /** They read and write documents. Empty lists leave the database to admins; `'everybody'` and `{}` open it. */
+  readonly members: People | 'everybody';
   /** They also change indexes and access. */
   readonly admins?: People;
 }

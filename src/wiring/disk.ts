@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { followAdminMarker } from '../access/admin-marker.ts';
 import type { Addresses } from '../cluster/addresses.ts';
 import {
   type NodeIdentity,
@@ -53,6 +54,7 @@ interface Disk {
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */
 export async function identify(settings: NodeSettings, disk: Disk, trust: Trust): Promise<NodeIdentity> {
+  if (!settings.isInMemory) await followAdminMarker(settings);
   const diskUuid = disk.store.identity;
   const askPeer = (url: string) => askPeerUuid(url, trust);
   const open = settings.isInMemory ? passingIdentity : openIdentity;

@@ -6,6 +6,7 @@
 export const everywhere: readonly string[] = [
   'src/errors.ts',
   'src/config.ts',
+  'src/nearest-name.ts',
   'src/strategies.ts',
   'src/per-user-settings.ts',
 ];

@@ -1,7 +1,7 @@
 /** The requests of a device. It stays with one node, and goes to the next one when that fails or falls silent. */
 
 import { isPassing, NoAnswerError, RequestError } from '../../client/client-errors.ts';
-import { basic, errorOf } from '../../client/http-requests.ts';
+import { baseUrl, basic, errorOf } from '../../client/http-requests.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { Addresses, DeviceOptions } from '../ports/shapes.ts';
 
@@ -40,9 +40,7 @@ export class Nodes {
   /** The present node first. */
   async urls(): Promise<readonly string[]> {
     const given = this.#addresses;
-    this.#urls ??= [typeof given === 'function' ? await given() : given]
-      .flat()
-      .map((url) => url.replace(/\/+$/, ''));
+    this.#urls ??= [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
     return this.#urls;
   }
 

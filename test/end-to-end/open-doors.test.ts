@@ -1,0 +1,91 @@
+/** Slips of an operator or a program must not open a node or a database, nor show a password. */
+
+import { afterAll, describe, expect, it } from 'vitest';
+import { connect, connectReplicas } from '../../src/client/client.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
+import { openHarness } from './harness.ts';
+
+const harness = openHarness();
+afterAll(() => harness.close());
+
+describe('a data directory that has had an admin', () => {
+  it('does not start without one, until that is asked for', async () => {
+    const first = await harness.startNode({ flags: ['--admin', 'anna:secret'] });
+    expect(first.output()).not.toContain('has no admin');
+    await first.kill();
+    await first.start();
+    await first.stop();
+    const { dataDirectory } = first;
+    await expect(harness.startNode({ dataDirectory, environment: { TERCET_ADMIN: '' } })).rejects.toThrow(
+      /has had an admin.*--no-admin/,
+    );
+    await (await harness.startNode({ dataDirectory, flags: ['--no-admin'] })).stop();
+    const open = await harness.startNode({ dataDirectory });
+    expect((await fetch(`${open.url}/_all_dbs`)).status).toBe(200);
+    await expect.poll(() => open.output()).toContain('has no admin');
+  });
+});
+
+describe('openNode', () => {
+  it.each([
+    [{ admin: { anna: 'secret' } }, /no option admin: did you mean admins\?/],
+    [{ limits: { connectionMax: 5 } }, /no limit connectionMax: did you mean connectionsMax\?/],
+    [{ admins: 'anna:secret' }, /names with passwords/],
+    [{ admins: ['anna:secret'] }, /names with passwords/],
+    [{ admins: { anna: undefined } }, /needs a name and a password/],
+    [{ admins: { anna: 'secret' }, noAdmin: true }, /keep one/],
+  ])('refuses %j', async (options, message) => {
+    const opening = openNode({ memory: true, listen: false, ...options } as unknown as OpenOptions);
+    await expect(opening).rejects.toThrow(OptionsError);
+    await expect(opening).rejects.toThrow(message);
+  });
+});
+
+describe('a password', () => {
+  it.each([
+    'serve --join http://anna:hunter2@127.0.0.1:1',
+    'serve --peers http://anna:hun@ter2@127.0.0.1:1',
+    'serve --admin anna hunter2',
+    'status --url ftp://anna:hunter2@127.0.0.1:1',
+    'status --url anna:hunter2@127.0.0.1:1',
+    'status --user anna hunter2',
+  ])('is not in the refusal of "tercet %s"', async (command) => {
+    const run = harness.run(command.split(' '), { cwd: await harness.temporaryDirectory() });
+    expect(await run.exited).not.toBe(0);
+    expect(run.output()).toMatch(/is no/);
+    expect(run.output()).not.toContain('ter2');
+  });
+
+  it('in an address is refused by client and device, without being repeated', async () => {
+    const url = 'http://anna:hunter2@127.0.0.1:1';
+    const refusal = new TypeError('Give name and password as `credentials`, not in the URL.');
+    expect(() => connect(url)).toThrow(refusal);
+    expect(() => connectReplicas({ n1: url })).toThrow(refusal);
+    const device = openDevice(url, { storage: memoryStorage() });
+    await expect(device.request('/')).rejects.toThrow(refusal);
+    await device.close();
+  });
+});
+
+describe('setAccess', () => {
+  it('leaves a database closed when its last member goes, and opens it by a word of its own', async () => {
+    const node = await openNode({ memory: true, listen: false, admins: { anna: 'secret' } });
+    try {
+      const tercet = connect(node, { credentials: { name: 'anna', password: 'secret' } });
+      await tercet.createDatabase('notes');
+      for (const [members, status] of [
+        [{ names: [] }, 401],
+        ['everybody', 200],
+        [{ names: [], roles: [] }, 401],
+        [{}, 200],
+        [{ roles: [] }, 401],
+      ] as const) {
+        await tercet.database('notes').setAccess({ members });
+        expect([members, (await node.fetch('/notes')).status]).toEqual([members, status]);
+      }
+    } finally {
+      await node.close();
+    }
+  });
+});
