@@ -3,7 +3,7 @@
 import { type StrategyName, strategyNames } from './strategies.ts';
 
 export interface PerUserOptions {
-  /** Gives each user of `_users` a private database. This option and the next three are equal on all nodes. Default false. */
+  /** Gives each user of `_users` a private database. This option and the following ones are equal on all nodes. Default false. */
   readonly perUser?: boolean;
   /** The strategy of new databases of users. Default `single-leader`. */
   readonly perUserStrategy?: StrategyName;
@@ -11,6 +11,8 @@ export interface PerUserOptions {
   readonly perUserPrefix?: string;
   /** Deletes the database of a deleted user. Default false. */
   readonly perUserDelete?: boolean;
+  /** Makes the user a member of the database and no admin: no design documents, no settings. Recommended. Default false. */
+  readonly perUserMemberOnly?: boolean;
 }
 
 interface Setting {
@@ -27,6 +29,7 @@ const off = { standard: 'false', pattern: /^(?:true|false)$/, rule: 'true or fal
 export const perUserSettings = {
   enable: { option: 'perUser', flag: '--per-user', ...off },
   delete_dbs: { option: 'perUserDelete', flag: '--per-user-delete', ...off },
+  member_only: { option: 'perUserMemberOnly', flag: '--per-user-member-only', ...off },
   database_prefix: {
     option: 'perUserPrefix',
     flag: '--per-user-prefix',

@@ -35,6 +35,7 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
    */
   readonly catchUp?: () => Promise<void>;
   readonly beforeCreation?: UserDocumentsContext['beforeCreation'];
+  readonly beforeChange?: UserDocumentsContext['beforeChange'];
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number;
   /** How long a session lasts without a request. */
@@ -94,6 +95,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = userDocumentHooks({
     beforeCreation: context.beforeCreation,
+    beforeChange: context.beforeChange,
     current: (id) => {
       const stored = context.readUser(id);
       return stored && JSON.parse(Buffer.from(stored.body).toString());

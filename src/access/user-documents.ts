@@ -25,6 +25,8 @@ export interface UserDocumentsContext {
   readonly beforeCreation?:
     | ((name: string, how: { readonly isReplicated: boolean }) => Promise<void>)
     | undefined;
+  /** Runs before a client changes a user. */
+  readonly beforeChange?: ((name: string) => Promise<void>) | undefined;
 }
 
 export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks {
@@ -40,6 +42,7 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       checkUserDocument(edit, principal, current);
       if (current === undefined)
         await context.beforeCreation?.(String(edit.name), { isReplicated: edit._rev !== undefined });
+      else await context.beforeChange?.(String(edit.name));
       return withHash(edit, principal, current, context);
     },
     beforeRead: requireOwn,

@@ -47,6 +47,7 @@ test('every flag has its environment variable and its key in the config file, an
     'per-user-strategy': 'multi-leader',
     'per-user-prefix': 'home-',
     'per-user-delete': 'on',
+    'per-user-member-only': 'on',
     'log-level': 'debug',
     config: 'node.json',
   };

@@ -86,7 +86,7 @@ export const serveFlags = {
   },
   'per-user': {
     value: 'SWITCH',
-    help: 'on: each user gets a private database (see docs/per-user.md). This flag and the\nnext three are the same on all nodes.',
+    help: 'on: each user gets a private database (see docs/per-user.md). This flag and the\nother --per-user flags are the same on all nodes.',
   },
   'per-user-strategy': {
     value: 'NAME',
@@ -94,6 +94,10 @@ export const serveFlags = {
   },
   'per-user-prefix': { value: 'TEXT', help: 'The start of their names (default userdb-).' },
   'per-user-delete': { value: 'SWITCH', help: "on: deleting a user deletes the user's database." },
+  'per-user-member-only': {
+    value: 'SWITCH',
+    help: 'on: a user writes no design documents and no settings there. Recommended.',
+  },
   'log-level': { value: 'LEVEL', help: `One of ${logLevels.join(', ')} (default info).` },
   config: { value: 'FILE', help: 'JSON file with any of these, without dashes in front, and "limits".' },
 } as const satisfies FlagTable;
@@ -173,6 +177,7 @@ function toOptions(
     perUserStrategy: one('per-user-strategy'),
     perUserPrefix: one('per-user-prefix'),
     perUserDelete: readSwitch('per-user-delete', one('per-user-delete')),
+    perUserMemberOnly: readSwitch('per-user-member-only', one('per-user-member-only')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
   const given = Object.entries(present).filter(([, value]) => value !== undefined);

@@ -23,12 +23,20 @@ export function isNamedAfter(database: string, user: string | undefined): boolea
   return user !== undefined && database.endsWith(databaseOf('', user));
 }
 
-/** Makes the user an admin and a member. Undefined: the user is both already. */
-export function withUser(security: SecurityObject, user: string): SecurityObject | undefined {
+/** An `admin` is a member too. */
+export type OwnerRight = 'admin' | 'member';
+
+/** Gives the user exactly this right. Undefined: the user has it already. */
+export function withUser(
+  security: SecurityObject,
+  user: string,
+  right: OwnerRight,
+): SecurityObject | undefined {
   const { admins, members } = security;
-  if (admins.names.includes(user) && members.names.includes(user)) return undefined;
+  if (admins.names.includes(user) === (right === 'admin') && members.names.includes(user)) return undefined;
   const added = (group: Group) => ({ ...group, names: [...new Set([user, ...group.names])] });
-  return { ...security, admins: added(admins), members: added(members) };
+  const others = { ...admins, names: admins.names.filter((name) => name !== user) };
+  return { ...security, admins: right === 'admin' ? added(admins) : others, members: added(members) };
 }
 
 /** Takes the user's name out. Undefined: the object does not name the user. */

@@ -136,3 +136,18 @@ test('with `delete_dbs`, a database that was restored stays when its deleted use
   await upkeep.beforeCreation('anna');
   expect(databases.has(ofAnna)).toBe(true);
 });
+
+test('a user whom an admin took out under an earlier release stays out', async () => {
+  const { cluster, databases, newUpkeep, users } = await opened({ member_only: 'true' });
+  const revision = await write(users, idOf('anna'), {});
+  await write(users, idOf('b'), {});
+  await cluster.createDatabase(ofAnna, replicationDefault);
+  const body = Buffer.from(JSON.stringify({ rules: 'userdb- false', sequence: users.currentSequence() }));
+  await users.replaceLocal({ id: '_local/tercet-per-user', named: undefined, body });
+  const upkeep = newUpkeep();
+  await upkeep.beforeChange('anna');
+  await users.edit([edit(idOf('anna'), { again: true }, revision)]);
+  upkeep.start();
+  await until(() => !upkeep.isDue('anna'));
+  expect([databases.get(ofAnna).security(), databases.has('userdb-62')]).toEqual([adminsOnly, false]);
+});

@@ -8,6 +8,8 @@
  * 2. Each step follows from the present state, so it may be repeated. The checkpoint is a local document of `_users`: the next
  *    leader finds it in the log behind the steps that it covers, and does the rest.
  * 3. Only a commit of `_users`, a change in the group or a failure starts work. No timer runs otherwise.
+ * 4. A user gets a database once. A grant, which is a local document of `_users` too, records that until the user is deleted. So
+ *    whatever an admin does to the database or to its `_security` afterwards stays.
  */
 
 import { userIdPrefix } from '../access/user-documents.ts';
@@ -22,13 +24,27 @@ import type { PerUserSection } from '../per-user-settings.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
-import { databaseOf, withoutUser, withUser } from './ownership.ts';
+import { databaseOf, type OwnerRight, withoutUser, withUser } from './ownership.ts';
 
 const checkpointId = '_local/tercet-per-user';
 const usersPerCheckpoint = 500;
 /** Users that share round trips of the log. Writes of clients wait behind their entries, so they are few. */
 const usersAtOnce = 32;
 const retryMs = { first: 500, max: 60_000 };
+
+interface Grant {
+  readonly database: string;
+  readonly right: OwnerRight;
+  /** That of `_users`. A backup may bring a grant without its database, so such a grant does not count. */
+  readonly incarnation: string;
+}
+
+interface Checkpoint {
+  readonly rules?: string;
+  readonly sequence?: string;
+  /** The checkpoint of release 0.3.0 or earlier. The users that it covers got their databases without a grant. */
+  readonly earlier?: Pick<Checkpoint, 'rules' | 'sequence'>;
+}
 
 export interface UserUpkeepContext {
   readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
@@ -87,7 +103,8 @@ export class UserUpkeep {
    * @throws TercetError `bad_request` for a name that no database can have, unless the user exists elsewhere already
    */
   async beforeCreation(user: string, { isReplicated = false } = {}): Promise<void> {
-    if (this.#users() === undefined) return;
+    const users = this.#users();
+    if (users === undefined) return;
     const bytesMax = this.#nameBytesMax();
     if (!isReplicated && Buffer.byteLength(user) > bytesMax)
       throw failure(
@@ -95,33 +112,81 @@ export class UserUpkeep {
         `A user's name has at most ${bytesMax} bytes, because it names the user's database.`,
       );
     // A deletion is handled once, because an admin may have restored the database since.
-    if (this.#hasChanged(user)) await this.settle(user);
+    if (this.#hasChanged(user) || users.readLocal(grantId(user)) !== undefined) await this.settle(user);
   }
 
-  /** Whether the user was written or deleted since the checkpoint. */
-  #hasChanged(user: string): boolean {
+  /** Records the grant of a user of an earlier release, because the change takes the user out of that release's checkpoint. */
+  async beforeChange(user: string): Promise<void> {
+    const users = this.#users();
+    if (users === undefined || users.readLocal(grantId(user)) !== undefined) return;
+    if (this.#earlierGrant(users, user) !== undefined) await this.settle(user);
+  }
+
+  #earlierGrant(users: Database, user: string): Grant | undefined {
+    const { rules, sequence } = earlierCheckpoint(users);
+    if (rules === undefined || this.#hasChanged(user, sequence)) return undefined;
+    const [prefix = ''] = rules.split(' ');
+    return { database: databaseOf(prefix, user), right: 'admin', incarnation: users.incarnation };
+  }
+
+  /** Whether the user was written or deleted since a sequence; by default, since the checkpoint. */
+  #hasChanged(user: string, since?: string): boolean {
     const users = this.#users();
     const [leaf] = users?.openRevisions(userIdPrefix + user, 'all') ?? [];
     if (users === undefined || leaf?.kind !== 'found') return false;
     const { id, revision } = leaf.document;
     const last = users.read(id, { revision, localSequence: true });
     const sequence = last.kind === 'found' ? last.document.localSequence : undefined;
-    return (sequence ?? 0) > (users.readThrough(this.#checkpoint(users)) ?? 0);
+    return (sequence ?? 0) > (users.readThrough(since ?? this.#checkpoint(users)) ?? 0);
   }
 
   async #settle(user: string): Promise<void> {
-    const { cluster, databases, log, section } = this.#context;
+    const { cluster, log, section } = this.#context;
     cluster.log.requireLeading();
-    const { database_prefix: prefix, delete_dbs: deletes, strategy } = section();
-    const name = databaseOf(prefix, user);
-    const state = this.#users()?.read(userIdPrefix + user).kind ?? 'missing';
-    if (state === 'missing' || (state === 'deleted' && !databases.has(name))) return;
-    if (Buffer.byteLength(user) > this.#nameBytesMax())
+    const users = this.#users();
+    if (users === undefined) return;
+    const name = databaseOf(section().database_prefix, user);
+    const state = users.read(userIdPrefix + user).kind;
+    if (state === 'found') {
+      if (Buffer.byteLength(user) <= this.#nameBytesMax()) return this.#grant(users, { user, name });
       return log.warn({ user }, 'a user gets no database, because the name is too long');
-    if (state === 'deleted' && deletes === 'true') return cluster.deleteDatabase(name);
-    if (!databases.has(name)) await this.#create(name, strategy);
+    }
+    if (state === 'deleted') await this.#takeAway({ user, name });
+    const id = grantId(user);
+    if (users.readLocal(id) !== undefined)
+      await users.replaceLocal({ id, named: undefined, body: undefined });
+  }
+
+  async #grant(
+    users: Database,
+    { name, user }: { readonly user: string; readonly name: string },
+  ): Promise<void> {
+    const { databases, section } = this.#context;
+    const { member_only: isMemberOnly, strategy } = section();
+    const right = isMemberOnly === 'true' ? 'member' : 'admin';
+    const id = grantId(user);
+    const recorded = localValue<Grant>(users, id);
+    const known = recorded ?? this.#earlierGrant(users, user);
+    const isNew = known?.database !== name || known.incarnation !== users.incarnation;
+    const isLowered = known?.right === 'admin' && right === 'member';
+    if (!isNew && !isLowered && recorded !== undefined) return;
+    if (isNew && !databases.has(name)) await this.#create(name, strategy);
+    const isAdmin = databases.has(name) && databases.get(name).security().admins.names.includes(user);
+    if (isNew || (isLowered && isAdmin)) {
+      const database = databases.get(name);
+      const security = withUser(database.security(), user, right);
+      if (security !== undefined) await database.setSecurity(security);
+    }
+    const grant: Grant = { database: name, right, incarnation: users.incarnation };
+    await users.replaceLocal({ id, named: undefined, body: Buffer.from(JSON.stringify(grant)) });
+  }
+
+  async #takeAway({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
+    const { cluster, databases, section } = this.#context;
+    if (!databases.has(name)) return;
+    if (section().delete_dbs === 'true') return cluster.deleteDatabase(name);
     const database = databases.get(name);
-    const security = (state === 'found' ? withUser : withoutUser)(database.security(), user);
+    const security = withoutUser(database.security(), user);
     if (security !== undefined) await database.setSecurity(security);
   }
 
@@ -174,7 +239,7 @@ export class UserUpkeep {
         });
       });
       if (isCutShort || !mayGoOn()) return;
-      const body = Buffer.from(JSON.stringify({ rules, sequence }));
+      const body = Buffer.from(JSON.stringify({ rules, sequence, earlier: earlierCheckpoint(users) }));
       if (failed === undefined) await users.replaceLocal({ id: checkpointId, named: undefined, body });
       page = await changedUsers(users, sequence);
     }
@@ -184,15 +249,14 @@ export class UserUpkeep {
 
   /** The sequence of `_users` up to which all steps are done under the present settings. */
   #checkpoint(users: Database): string {
-    const stored = users.readLocal(checkpointId);
-    const { rules, sequence } = stored === undefined ? {} : JSON.parse(Buffer.from(stored.body).toString());
+    const { rules, sequence } = localValue<Checkpoint>(users, checkpointId) ?? {};
     return rules === this.#rules() && typeof sequence === 'string' ? sequence : '0';
   }
 
   /** The settings whose change concerns the users that are done already. */
   #rules(): string {
     const section = this.#context.section();
-    return `${section.database_prefix} ${section.delete_dbs}`;
+    return `${section.database_prefix} ${section.delete_dbs}${section.member_only === 'true' ? ' member' : ''}`;
   }
 
   #nameBytesMax(): number {
@@ -208,6 +272,20 @@ export class UserUpkeep {
     const { databases, section } = this.#context;
     return section().enable === 'true' && databases.has('_users') ? databases.get('_users') : undefined;
   }
+}
+
+function grantId(user: string): string {
+  return `${checkpointId}:${user}`;
+}
+
+function earlierCheckpoint(users: Database): NonNullable<Checkpoint['earlier']> {
+  const checkpoint = localValue<Checkpoint>(users, checkpointId) ?? {};
+  return checkpoint.earlier ?? checkpoint;
+}
+
+function localValue<Value>(users: Database, id: string): Value | undefined {
+  const stored = users.readLocal(id);
+  return stored && JSON.parse(Buffer.from(stored.body).toString());
 }
 
 /** The next users in the feed, and the sequence behind them. Undefined at the end of the feed. */

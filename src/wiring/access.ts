@@ -44,6 +44,7 @@ export function createNodeAccess(
     clock: systemClock,
     settings: written,
     beforeCreation: (name, how) => userDatabases.upkeep.beforeCreation(name, how),
+    beforeChange: (name) => userDatabases.upkeep.beforeChange(name),
     tell: (text) => log.warn({}, text),
     readUser: (id) => readUser({ cluster, databases, stage }, id),
     // Without a quorum, the users and settings that are here have to be enough.

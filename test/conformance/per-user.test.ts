@@ -127,6 +127,56 @@ test('a user cannot write a conflict that outlasts the deletion of the account',
   expect(answers).toEqual([401, 401]);
 });
 
+describe('what an admin has taken from a user', () => {
+  const change = async (path: string, user: string) => {
+    const { body } = await ask(user, 1, 'GET', path);
+    expect(await statusOf(user, 1, 'PUT', path, { ...body, note: body._rev })).toBe(201);
+  };
+  const rightsOf = (user: string) => {
+    const group = { names: [user], roles: ['_admin'] };
+    return { admins: group, members: group };
+  };
+  const closed = { admins: { names: [], roles: ['_admin'] }, members: { names: [], roles: ['_admin'] } };
+
+  test('does not come back when the user document is written, and the admin can give it back', async () => {
+    const [ofIda, ofJan] = [databaseOf('ida'), databaseOf('jan')];
+    await add('ida', 'jan');
+    expect(await statusOf('root', 0, 'PUT', `${ofIda}/_security`, closed)).toBe(200);
+    expect(await statusOf('root', 0, 'DELETE', ofJan)).toBe(200);
+    for (const user of ['ida', 'jan']) await change(documentOf(user), user);
+    await change(documentOf('ida'), 'root');
+    const statuses = async () => [
+      await statusOf('ida', 1, 'GET', ofIda),
+      await statusOf('jan', 1, 'GET', ofJan),
+    ];
+    expect(await statuses()).toEqual([403, 404]);
+    await ask('root', 1, 'PUT', ofJan);
+    for (const user of ['ida', 'jan'])
+      await ask('root', 1, 'PUT', `${databaseOf(user)}/_security`, rightsOf(user));
+    await eventually(async () => (await statuses()).join() === '200,200', 'both have their databases');
+  });
+
+  test('stays away when `member_only` makes mere members of earlier and new users', async () => {
+    await ask('root', 0, 'PUT', `${databaseOf('ida')}/_security`, closed);
+    await set('couch_peruser/member_only', 'true');
+    await add('kim');
+    await eventually(async () => {
+      const { body } = await ask('root', 1, 'GET', `${databaseOf('jan')}/_security`);
+      return body.admins.names.length === 0;
+    }, 'an earlier user is no admin');
+    for (const user of ['jan', 'kim']) {
+      const put = (path: string, body: unknown) =>
+        statusOf(user, 1, 'PUT', `${databaseOf(user)}/${path}`, body);
+      const answers = [put('note', {}), put('_design/a', {}), put('_security', {}), put('_revs_limit', 9)];
+      expect(await Promise.all(answers)).toEqual([201, 403, 403, 403]);
+    }
+    expect(await statusOf('ida', 1, 'GET', databaseOf('ida'))).toBe(403);
+    await set('couch_peruser/member_only', 'false');
+    await change(documentOf('kim'), 'kim');
+    expect(await statusOf('kim', 1, 'PUT', `${databaseOf('kim')}/_design/a`, {})).toBe(403);
+  });
+});
+
 test('a name, a setting or an option that cannot work is refused with the reason', async () => {
   expect((await add('김'.repeat(39))).body[0].reason).toContain('at most 116 bytes');
   expect((await set('couch_peruser/strategy', 'fast')).body.reason).toContain('multi-leader');
