@@ -145,7 +145,8 @@ function parseEnd(value: unknown, name: 'source' | 'target'): EndSpec {
 }
 
 function parseLocalName(text: string, name: string): EndSpec {
-  if (text === '' || text.length > limits.databaseNameLengthMax || text.includes('://')) {
+  // A URL that lacks its scheme would show its password in every state and error of the replication.
+  if (text === '' || text.length > limits.databaseNameLengthMax || /:\/\/|@/.test(text)) {
     throw failure('bad_request', `\`${name}\` is neither a database name nor an http(s) URL.`);
   }
   return { kind: 'local', name: text };

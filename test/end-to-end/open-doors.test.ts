@@ -1,6 +1,6 @@
 /** Slips of an operator or a program must not open a node or a database, nor show a password. */
 
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect, connectReplicas } from '../../src/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
@@ -55,6 +55,17 @@ describe('a password', () => {
     expect(await run.exited).not.toBe(0);
     expect(run.output()).toMatch(/is no/);
     expect(run.output()).not.toContain('ter2');
+  });
+
+  it('is not in the refusal of a replication whose URL lacks its scheme', async () => {
+    const node = await openNode({ memory: true, listen: false });
+    onTestFinished(() => node.close());
+    const answer = await node.fetch('/_replicate', {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ source: 'anna:hunter2@127.0.0.1:1/notes', target: 'notes' }),
+    });
+    expect([answer.status, await answer.text()]).toEqual([400, expect.not.stringContaining('hunter2')]);
   });
 
   it('in an address is refused by client and device, without being repeated', async () => {
