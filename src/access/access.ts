@@ -11,7 +11,7 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { failure } from '../errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Access, Credentials, Principal } from '../services/services.ts';
-import { type Account, principalOf } from './account.ts';
+import { type Account, presentPrincipal, principalOf } from './account.ts';
 import { type AccountsContext, openAccounts } from './accounts.ts';
 import { type AdminsContext, openAdmins } from './admins.ts';
 import { requireAdmin, requireDatabaseAdmin, requireDatabaseMember } from './database-security.ts';
@@ -118,6 +118,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       if (!mayBeNew || context.catchUp === undefined) return client(credentials, session);
       return context.catchUp().then(() => client(credentials, byCookie(credentials)));
     },
+    present: (principal) => presentPrincipal(principal, accounts.find),
     async openSession(name, password, remoteAddress) {
       const principal = await logins.check({ name, password }, remoteAddress, 'cookie');
       const tag = accounts.find(name)?.sessionTag ?? '';

@@ -1,6 +1,7 @@
 /** An admin or a user who can sign in. */
 
 import { createHmac } from 'node:crypto';
+import { failure } from '../errors.ts';
 import type { Principal } from '../services/services.ts';
 import type { PasswordHash } from './password.ts';
 
@@ -18,8 +19,32 @@ export interface Account {
   readonly sessionTag: string;
 }
 
-export function principalOf({ name, roles, isAdmin }: Account, by: 'basic' | 'cookie'): Principal {
-  return { name, roles, isAdmin, isPeer: false, by };
+const principals = { basic: new WeakMap<Account, Principal>(), cookie: new WeakMap<Account, Principal>() };
+/** Kept apart from the principals, which functions of design documents and other nodes get to see. */
+const origins = new WeakMap<Principal, { readonly account: Account; readonly by: 'basic' | 'cookie' }>();
+
+/** Returns the same object as long as the account does not change. */
+export function principalOf(account: Account, by: 'basic' | 'cookie'): Principal {
+  const known = principals[by].get(account);
+  if (known !== undefined) return known;
+  const { name, roles, isAdmin } = account;
+  const principal = { name, roles, isAdmin, isPeer: false, by };
+  principals[by].set(account, principal);
+  origins.set(principal, { account, by });
+  return principal;
+}
+
+/** See `Access.present`. */
+export function presentPrincipal(
+  principal: Principal,
+  find: (name: string) => Account | undefined,
+): Principal {
+  const origin = origins.get(principal);
+  if (origin === undefined) return principal;
+  const account = find(origin.account.name);
+  if (account?.sessionTag !== origin.account.sessionTag)
+    throw failure('unauthorized', 'The account is gone, or has a new password.');
+  return account.state === origin.account.state ? principal : principalOf(account, origin.by);
 }
 
 /** Derives the session tag from a text that contains the password or its hash. */

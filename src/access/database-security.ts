@@ -20,8 +20,7 @@ export function requireAdmin(principal: Principal): void {
 
 /** @throws TercetError `unauthorized` for anonymous requests, `forbidden` for others */
 export function requireDatabaseMember(principal: Principal, security: SecurityObject): void {
-  if (isPublic(security) || belongs(principal, security.members) || isDatabaseAdmin(principal, security))
-    return;
+  if (isDatabaseMember(principal, security)) return;
   throw refusal(
     principal,
     'You are not authorized to access this db.',
@@ -35,7 +34,11 @@ export function requireDatabaseAdmin(principal: Principal, security: SecurityObj
   if (!isDatabaseAdmin(principal, security)) throw refusal(principal, reason, reason);
 }
 
-function isDatabaseAdmin(principal: Principal, security: SecurityObject): boolean {
+export function isDatabaseMember(principal: Principal, security: SecurityObject): boolean {
+  return isPublic(security) || belongs(principal, security.members) || isDatabaseAdmin(principal, security);
+}
+
+export function isDatabaseAdmin(principal: Principal, security: SecurityObject): boolean {
   return principal.isAdmin || belongs(principal, security.admins);
 }
 

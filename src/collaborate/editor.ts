@@ -6,7 +6,8 @@ import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-p
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import { type Doc, snapshot, snapshotContainsUpdate } from 'yjs';
 import { mustBeEdits } from '../document/live-text.ts';
-import { TercetError } from '../errors.ts';
+import type { TercetError } from '../errors.ts';
+import type { RightsHolder } from '../services/collaboration.ts';
 import type { Principal } from '../services/services.ts';
 import type { LiveLimits } from './limits.ts';
 import {
@@ -35,6 +36,7 @@ const clientsMax = 16;
 const tooManyClients = 'One connection shows too many editors.';
 
 const messageTooBig = 1009;
+const confirmMsMax = 1_000;
 
 /** `ws` closes by itself when a message is too large, with a code after which editors send the same message again for ever. */
 export class EditorSocket extends WebSocket {
@@ -59,13 +61,11 @@ export interface EditorContext {
   readonly page: EditedPage;
   readonly principal: Principal;
   readonly limits: LiveLimits;
-  /** @throws TercetError when the user may no longer read the database */
-  readonly mayRead: () => void;
   readonly onDefect: (error: unknown) => void;
 }
 
-export class Editor {
-  readonly principal: Principal;
+export class Editor implements RightsHolder {
+  principal: Principal;
   readonly #context: EditorContext;
   readonly #socket: WebSocket;
   /** The numbers under which this editor shows itself to the others. */
@@ -76,6 +76,9 @@ export class Editor {
   #waiting: Uint8Array[] | undefined;
   #mayWrite: 'unknown' | 'yes' | 'no' = 'unknown';
   #isAlive = true;
+  #hasRights = true;
+  /** Counts changes of the rights, so that a verdict from before one is not used. */
+  #rightsChanges = 0;
 
   constructor(socket: WebSocket, context: EditorContext) {
     this.#socket = socket;
@@ -112,25 +115,36 @@ export class Editor {
     this.#socket.close(code, reason);
   }
 
-  /** Closes a connection that has not answered since the last call, or whose user has lost the right to read. */
+  changed(principal: Principal): void {
+    this.principal = principal;
+    this.#rightsChanges += 1;
+    this.#mayWrite = 'unknown';
+  }
+
+  ended({ reason, status }: TercetError): void {
+    this.#hasRights = false;
+    // A node that cannot read its users sends the editor to another one.
+    if (status >= 500) this.close(closeCodes.stopping, 'The node cannot tell whether you may read.');
+    else this.close(closeCodes.notAllowed, reason);
+    // A client that does not confirm the close would stay on the page for half a minute.
+    setTimeout(() => this.#socket.terminate(), confirmMsMax).unref();
+  }
+
+  /** Closes a connection that has not answered since the last call. */
   beat(): void {
     if (!this.#isAlive) {
       this.#socket.terminate();
       return;
     }
     this.#isAlive = false;
-    // Rights may have changed. The next edit asks again.
+    // The verdict of a design document depends on its function and on the text. The next edit asks again.
     this.#mayWrite = 'unknown';
-    try {
-      this.#context.mayRead();
-      this.#socket.ping();
-    } catch (error) {
-      if (!(error instanceof TercetError)) throw error;
-      this.close(closeCodes.notAllowed, error.reason);
-    }
+    this.#socket.ping();
   }
 
   #arrived(message: Buffer, isBinary: boolean): void {
+    // Messages go on arriving until the client confirms the close.
+    if (!this.#hasRights) return;
     if (!isBinary) this.close(closeCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
     else if (this.#waiting !== undefined) this.#waiting.push(message);
     else this.#read(message);
@@ -208,8 +222,10 @@ export class Editor {
     }
     this.#waiting = [message];
     this.#socket.pause();
+    const rightsChanges = this.#rightsChanges;
     judging
       .then((refused) => {
+        if (rightsChanges !== this.#rightsChanges) return;
         this.#mayWrite = refused === undefined ? 'yes' : 'no';
         if (refused !== undefined) this.send(refusal(refused.reason));
       })

@@ -70,7 +70,7 @@ export class Pages implements Collaboration {
   }
 
   async join(database: Database, id: string, arriving: ArrivingEditor): Promise<void> {
-    const { mayRead, principal, request, takeOver } = arriving;
+    const { holdRights, principal, request, takeOver } = arriving;
     const page = this.#page(database, id);
     await page.loaded;
     if (this.#open.get(database)?.pages.get(id) !== page) throw stopping();
@@ -79,7 +79,8 @@ export class Pages implements Collaboration {
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
       const { onDefect } = this.#context;
-      const editor = new Editor(webSocket, { page, principal, mayRead, onDefect, limits: this.#limits });
+      const editor = new Editor(webSocket, { page, principal: principal(), onDefect, limits: this.#limits });
+      holdRights(editor);
       page.enter(editor);
     });
   }

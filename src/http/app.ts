@@ -17,6 +17,7 @@ import { countRequest, createCounters } from './exchange/counters.ts';
 import { DatabaseUpdates } from './exchange/database-updates.ts';
 import { Exchange, type ExchangeWays, type Shared } from './exchange/exchange.ts';
 import { createForwarder } from './exchange/forwarder.ts';
+import { Grants } from './exchange/grants.ts';
 import { OpenRequests } from './exchange/open-requests.ts';
 import { answerError } from './exchange/respond.ts';
 import { AnswerMemory } from './memory/answer-memory.ts';
@@ -71,6 +72,7 @@ export function createApp(services: Services): App {
     services,
     counters: createCounters(),
     updates,
+    grants: new Grants(services),
     bodies,
     bodyMemory,
     answers,
@@ -109,6 +111,7 @@ export function createApp(services: Services): App {
     close: async () => {
       bodies.close();
       updates.close();
+      shared.grants.close();
       const closed = close(server);
       for (const feed of shared.feeds.keys()) feed.destroy();
       await closed;

@@ -3,6 +3,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
+import type { TercetError } from '../errors.ts';
 import type { Principal } from './services.ts';
 
 /** A connection on which a client wants to edit a document together with others. */
@@ -10,9 +11,17 @@ export interface ArrivingEditor {
   readonly request: IncomingMessage;
   /** Gives the connection away, with the bytes that came behind the request. */
   readonly takeOver: () => { readonly socket: Duplex; readonly head: Buffer };
-  readonly principal: Principal;
-  /** Called from time to time. @throws TercetError when the user may no longer read the database */
-  readonly mayRead: () => void;
+  /** Names the user as he is now. */
+  readonly principal: () => Principal;
+  /** Makes the editor hear what becomes of its rights. */
+  readonly holdRights: (editor: RightsHolder) => void;
+}
+
+/** Something that stays open after its rights were checked. */
+export interface RightsHolder {
+  /** The user's account or the `_security` may have changed. `loss`: he has lost a right, but may still use the database. */
+  changed(principal: Principal, loss: TercetError | undefined): void;
+  ended(cause: TercetError): void;
 }
 
 /** Tokens for editors that can send no other credentials. `path` has the segments of the address that a token opens. */

@@ -54,6 +54,11 @@ export interface Access {
    * @throws TercetError `unauthorized` for wrong credentials, `too_many_requests` while locked out
    */
   authenticate(credentials: Credentials): Promise<Principal> | Principal;
+  /**
+   * The user with the roles that he has now. Checks no password. A principal that no account of this node gave stays as it is.
+   * @throws TercetError `unauthorized` when the account is gone or has a new password
+   */
+  readonly present: (principal: Principal) => Principal;
   /** Checks a name and password for POST /_session, and returns the Set-Cookie value. */
   openSession(
     name: string,

@@ -54,17 +54,15 @@ async function join(
   database: Database,
   { id, takeOver }: { readonly id: string; readonly takeOver: NonNullable<ExchangeWays['takeOver']> },
 ): Promise<void> {
-  const { principal, request, services } = exchange;
-  const { access } = services;
+  const { request, services } = exchange;
   if (services.collaboration === undefined) throw failure('not_implemented');
   mustBelong(exchange);
   await services.collaboration.join(database, id, {
-    principal,
+    principal: () => exchange.principal,
     request,
     takeOver,
-    // The connection stays open for hours. It must not keep the whole exchange in memory.
-    mayRead: () => {
-      if (!principal.isAdmin) access.requireDatabaseMember(principal, database.security());
+    holdRights: (editor) => {
+      if (exchange.grant !== undefined) exchange.grant.holder = editor;
     },
   });
 }

@@ -14,6 +14,7 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { startFeed } from '../feeds/feed.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { hasDatabaseLevel } from '../request/gate.ts';
+import { watchRights } from '../request/open-rights.ts';
 
 const databasesMax = 1_000;
 const bodyBytesMax = 262_144;
@@ -39,6 +40,9 @@ export async function news(exchange: Exchange): Promise<void> {
   const elsewhere = [...readable].filter((name) => services.leaderless?.place(name)?.isOwner === false);
   const timer = elsewhere.length === 0 ? undefined : setInterval(() => elsewhere.forEach(note), elsewhereMs);
   const stops = names.map((name) => shared.updates.watch(name, note));
+  watchRights(exchange, names, () => {
+    for (const name of readable) if (!mayRead(exchange, name)) note(name);
+  });
   feed.patience.addEventListener('abort', () => wake?.());
   try {
     feed.open();

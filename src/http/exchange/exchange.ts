@@ -21,12 +21,14 @@ import type { Connections } from './connections.ts';
 import type { Counters } from './counters.ts';
 import type { DatabaseUpdates } from './database-updates.ts';
 import type { Forwarder } from './forwarder.ts';
+import type { Grant, Grants } from './grants.ts';
 
 /** The parts that all exchanges of one server share. */
 export interface Shared {
   readonly services: Services;
   readonly counters: Counters;
   readonly updates: DatabaseUpdates;
+  readonly grants: Grants;
   readonly bodies: BodyWatch;
   readonly bodyMemory: BodyMemory;
   readonly answers: AnswerMemory;
@@ -149,8 +151,10 @@ export class Exchange {
   readonly query: Query;
   readonly expectsContinue: boolean;
   readonly takeOver: ExchangeWays['takeOver'];
-  /** Set once, by the gate, before any handler runs. */
+  /** Set by the gate before any handler runs, and again when the user's roles change. */
   principal: Principal = nobodyYet;
+  /** Present for a request that was not answered at once, if its rights can end. */
+  grant: Grant | undefined;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
   /** Set before a handler runs, from the result of settling the request. */

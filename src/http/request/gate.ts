@@ -99,6 +99,13 @@ export function requireDatabaseLevel(exchange: Exchange, database: Database, lev
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }
 
+/** Lets a request pass to its handler. @throws as {@link requireDatabaseLevel} */
+export function admitToDatabase(exchange: Exchange, database: Database, level: DatabaseLevel): void {
+  requireDatabaseLevel(exchange, database, level);
+  // The request may have waited for the very `_security` that lets it in.
+  if (exchange.grant !== undefined) exchange.grant.security = database.security();
+}
+
 export function hasDatabaseLevel(exchange: Exchange, database: Database, level: DatabaseLevel): boolean {
   try {
     requireDatabaseLevel(exchange, database, level);

@@ -5,20 +5,22 @@
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors.ts';
+import type { Principal } from '../../services/services.ts';
 import { preflightHeaders } from '../exchange/cors.ts';
 import { ClientGone, type Exchange, type Settled } from '../exchange/exchange.ts';
 import { sendEmpty, sendError } from '../exchange/respond.ts';
 import { orAtLeader } from './at-leader.ts';
 import {
   admitPrincipal,
+  admitToDatabase,
   authenticate,
   type DatabaseLevel,
   documentHooks,
   isSignUp,
-  requireDatabaseLevel,
   requireServerLevel,
   type ServerLevel,
 } from './gate.ts';
+import { keepRights } from './open-rights.ts';
 import { answerUnlessReplaced, readsIndex } from './repeated-queries.ts';
 import { accessOf, settle } from './settling.ts';
 import { beginTrace, traceHeader } from './tracing.ts';
@@ -80,13 +82,22 @@ export function dispatch(routes: Routes, exchange: Exchange): Outcome {
   if (first === '_session' && exchange.segments.length === 1) return serve(routes, exchange, first);
   const principal = authenticate(exchange);
   if (principal instanceof Promise) {
-    return principal.then((known) => {
-      admitPrincipal(exchange, known);
-      return route(routes, exchange, first);
-    });
+    // The account may have changed while the password was checked.
+    return principal.then((known) => begin(routes, exchange, exchange.services.access.present(known)));
   }
+  return begin(routes, exchange, principal);
+}
+
+function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcome {
+  const first = exchange.segments[0];
   admitPrincipal(exchange, principal);
-  return route(routes, exchange, first);
+  const outcome = route(routes, exchange, first);
+  keepRights(exchange, first === undefined || isOfServer(first) ? undefined : first);
+  return outcome;
+}
+
+function isOfServer(first: string): boolean {
+  return first.startsWith('_') && !systemDatabases.has(first);
 }
 
 /** GET and HEAD of the session show the user of the credentials. Signing in and out must work with expired ones. */
@@ -99,7 +110,7 @@ async function serve(routes: Routes, exchange: Exchange, name: string): Promise<
 
 function route(routes: Routes, exchange: Exchange, first: string | undefined): Outcome {
   if (first === undefined) return onServer(exchange, routes.root);
-  if (first.startsWith('_') && !systemDatabases.has(first)) {
+  if (isOfServer(first)) {
     const methods = routes.server.get(first);
     if (methods === undefined || isBelow(routes, exchange, 0)) throw failure('not_found', 'missing');
     return onServer(exchange, methods);
@@ -195,7 +206,7 @@ function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
   const target = documentTarget(segments);
   const endpoint = select(exchange, target.attachment === undefined ? routes.document : routes.attachment);
   if (endpoint === undefined) return;
-  requireDatabaseLevel(exchange, database, endpoint.level);
+  admitToDatabase(exchange, database, endpoint.level);
   // Hooks do not check local documents: see requireLocalDocuments.
   if (!target.id.startsWith('_local/')) {
     documentHooks(exchange, database)?.beforeRead(target.id, exchange.principal);
@@ -211,7 +222,7 @@ function onDatabase(
 ): Outcome {
   const endpoint = select(exchange, methods, alsoAllowed);
   if (endpoint === undefined) return;
-  requireDatabaseLevel(exchange, database, endpoint.level);
+  admitToDatabase(exchange, database, endpoint.level);
   return endpoint.handle(exchange, database);
 }
 

@@ -1,0 +1,188 @@
+/**
+ * Ends whatever stays open when its right ends: feeds, long answers, slow uploads, editors, and requests that another node answers.
+ *
+ * The gate checks a request once. If the request is not answered at once, a grant remembers the user and the `_security` under which
+ * it passed. A commit that changes that `_security`, and every commit of `_users`, makes the node compare the grant with the present.
+ * Nothing runs while no rights change.
+ *
+ * 1. A grant ends with its account or its password, and when its user may not use its database any more. The age of a cookie or a
+ *    token does not count.
+ * 2. An upload ends with any loss, also of a role or of the rights of a database's admin: its handler may have checked those already.
+ *    It is compared once more at its last byte, so that nobody keeps a write ready with which to undo his removal.
+ * 3. A write that has arrived whole gets its answer. It may be the very write that ended the right.
+ * 4. Every other answer is cut, so that it does not look complete. The client learns the reason when it asks again.
+ *
+ * The node that a client is connected to watches the account. A node to which it forwards the request watches `_security` only.
+ */
+
+import { isDatabaseAdmin, isDatabaseMember } from '../../access/database-security.ts';
+import type { SecurityObject } from '../../database/model.ts';
+import { failure, TercetError } from '../../errors.ts';
+import { runInSlices } from '../../runtime/time-slices.ts';
+import type { RightsHolder } from '../../services/collaboration.ts';
+import type { Principal, Services } from '../../services/services.ts';
+
+/** Changes within this time share one comparison. It is longer than the time for which written settings, and so admins, are cached. */
+const gatherMs = 250;
+
+export interface Grant {
+  principal: Principal;
+  /** The database that the request addresses. */
+  readonly database: string | undefined;
+  /** Undefined while this node has no such database. */
+  security: SecurityObject | undefined;
+  holder: RightsHolder;
+}
+
+/** The grants that depend on one database, and its `_security` when they were last told of a change. */
+interface Watched {
+  security: SecurityObject | undefined;
+  readonly grants: Set<Grant>;
+}
+
+type Context = Pick<Services, 'access' | 'databases' | 'reportDefect'>;
+
+export class Grants {
+  readonly #context: Context;
+  /** Each open grant, with the names of the databases on which it depends. */
+  readonly #open = new Map<Grant, readonly string[]>();
+  readonly #watched = new Map<string, Watched>();
+  readonly #stops: readonly (() => void)[];
+  #changed = new Set<string>();
+  #timer: NodeJS.Timeout | undefined;
+  #changes = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+    const note = (name: string) => this.#note(name);
+    this.#stops = [context.databases.onCommit(note), context.databases.follow(note)];
+  }
+
+  /** Counts the changes that may have ended a right. */
+  get changes(): number {
+    return this.#changes;
+  }
+
+  securityOf(name: string | undefined): SecurityObject | undefined {
+    const { databases } = this.#context;
+    // Unlike `security()`, this does not throw while the database is being replaced.
+    return name !== undefined && databases.has(name)
+      ? databases.get(name).applySettings().security
+      : undefined;
+  }
+
+  /** Compares the grant after changes of users, and of the `_security` of these databases, until it is released. */
+  keep(grant: Grant, databases: readonly string[]): void {
+    this.release(grant);
+    this.#open.set(grant, databases);
+    for (const name of databases) {
+      const watched = this.#watched.get(name);
+      if (watched !== undefined) watched.grants.add(grant);
+      else this.#watched.set(name, { security: this.securityOf(name), grants: new Set<Grant>().add(grant) });
+    }
+  }
+
+  has(grant: Grant): boolean {
+    return this.#open.has(grant);
+  }
+
+  release(grant: Grant): void {
+    const databases = this.#open.get(grant);
+    if (databases === undefined) return;
+    this.#open.delete(grant);
+    for (const name of databases) {
+      const watched = this.#watched.get(name);
+      if (watched?.grants.delete(grant) && watched.grants.size === 0) this.#watched.delete(name);
+    }
+  }
+
+  /** Tells the holder what has become of its rights. A node that cannot read its users ends the grant, too. */
+  compare(grant: Grant, present = this.#context.access.present): void {
+    if (!this.#open.has(grant)) return;
+    try {
+      const principal = present(grant.principal);
+      const security = this.securityOf(grant.database);
+      const isChanged = principal !== grant.principal || security !== grant.security;
+      const loss = isChanged ? this.#loss(grant, principal, security) : undefined;
+      grant.principal = principal;
+      grant.security = security;
+      if (isChanged || grant.database === undefined) grant.holder.changed(principal, loss);
+    } catch (error) {
+      if (!(error instanceof TercetError)) this.#report(error);
+      this.release(grant);
+      grant.holder.ended(error instanceof TercetError ? error : failure('service_unavailable'));
+    }
+  }
+
+  close(): void {
+    for (const stop of this.#stops) stop();
+    clearTimeout(this.#timer);
+    this.#open.clear();
+    this.#watched.clear();
+  }
+
+  /** A loss that leaves the user a member. @throws TercetError for a loss that does not */
+  #loss(before: Grant, principal: Principal, security: SecurityObject | undefined): TercetError | undefined {
+    const hasLostRole = before.principal.roles.some((role) => !principal.roles.includes(role));
+    const loss = () => failure('forbidden', 'You lost a right while this request was open.');
+    if (security === undefined || before.security === undefined) {
+      // A witness forwards requests to databases that it does not have, and cannot tell which roles they need.
+      if (hasLostRole && before.database !== undefined) throw loss();
+    } else {
+      if (!isDatabaseMember(principal, security) && isDatabaseMember(before.principal, before.security))
+        this.#context.access.requireDatabaseMember(principal, security);
+      if (isDatabaseAdmin(before.principal, before.security) && !isDatabaseAdmin(principal, security))
+        return loss();
+    }
+    return hasLostRole ? loss() : undefined;
+  }
+
+  #report(error: unknown): void {
+    this.#context.reportDefect?.(error, 'checking the rights of open requests');
+  }
+
+  /** Runs after every commit. */
+  #note(name: string): void {
+    if (name !== '_users') {
+      const watched = this.#watched.get(name);
+      if (watched === undefined) return;
+      const security = this.securityOf(name);
+      if (security === watched.security) return;
+      watched.security = security;
+    }
+    if (this.#open.size === 0) return;
+    this.#changes += 1;
+    this.#changed.add(name);
+    this.#compareSoon();
+  }
+
+  #compareSoon(): void {
+    this.#timer ??= setTimeout(() => {
+      const changed = this.#changed;
+      this.#changed = new Set();
+      void runInSlices('database:_users', this.#compareAll(changed))
+        .catch((error: unknown) => this.#report(error))
+        .finally(() => {
+          this.#timer = undefined;
+          if (this.#changed.size > 0) this.#compareSoon();
+        });
+    }, gatherMs).unref();
+  }
+
+  *#compareAll(changed: ReadonlySet<string>): Generator<void, void> {
+    const grants = changed.has('_users')
+      ? [...this.#open.keys()]
+      : [...changed].flatMap((name) => [...(this.#watched.get(name)?.grants ?? [])]);
+    // Thousands of devices may share an account.
+    const known = new Map<Principal, Principal>();
+    const present = (principal: Principal): Principal => {
+      const found = known.get(principal) ?? this.#context.access.present(principal);
+      known.set(principal, found);
+      return found;
+    };
+    for (const grant of grants) {
+      this.compare(grant, present);
+      yield;
+    }
+  }
+}
