@@ -181,6 +181,11 @@ const table = {
     error: 'insufficient_storage',
     reason: 'The disk is full; the write did not happen.',
   },
+  quota_exceeded: {
+    status: 507,
+    error: 'quota_exceeded',
+    reason: 'The database is full; the write did not happen.',
+  },
   write_outcome_unknown: {
     status: 503,
     error: 'write_outcome_unknown',
@@ -231,7 +236,9 @@ export class TercetError extends Error {
 
 /** Makes an error from the table; `reason` replaces the default sentence. */
 export function failure(code: ErrorCode, reason?: string, details?: FailureDetails): TercetError {
-  return new TercetError(code, table[code], reason, details);
+  // Other nodes and threads pass on only the code and the reason.
+  const implied = code === 'quota_exceeded' ? { limit: 'couch_peruser/bytes_max' } : undefined;
+  return new TercetError(code, table[code], reason, details ?? implied);
 }
 
 /** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */

@@ -231,6 +231,10 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
       usedIn: definitionsInUse,
     }),
   );
+  databases.limitSizes({
+    bytesMax: (database) => userDatabases.bytesMax(database),
+    indexBytes: (database, options) => indexes.bytesOf(database, options),
+  });
   const collaboration = new Pages({
     ...base,
     node: name,

@@ -13,6 +13,8 @@ export interface PerUserOptions {
   readonly perUserDelete?: boolean;
   /** Makes the user a member of the database and no admin: no design documents, no settings. Recommended. Default false. */
   readonly perUserMemberOnly?: boolean;
+  /** The size of each user's database in bytes, with its indexes. Recommended. Default 0: any size. */
+  readonly perUserBytesMax?: number;
 }
 
 interface Setting {
@@ -30,6 +32,13 @@ export const perUserSettings = {
   enable: { option: 'perUser', flag: '--per-user', ...off },
   delete_dbs: { option: 'perUserDelete', flag: '--per-user-delete', ...off },
   member_only: { option: 'perUserMemberOnly', flag: '--per-user-member-only', ...off },
+  bytes_max: {
+    option: 'perUserBytesMax',
+    flag: '--per-user-bytes-max',
+    standard: '0',
+    pattern: /^\d{1,15}$/,
+    rule: 'a whole number of bytes, or 0 for any size',
+  },
   database_prefix: {
     option: 'perUserPrefix',
     flag: '--per-user-prefix',

@@ -48,6 +48,7 @@ test('every flag has its environment variable and its key in the config file, an
     'per-user-prefix': 'home-',
     'per-user-delete': 'on',
     'per-user-member-only': 'on',
+    'per-user-bytes-max': '50000000',
     'log-level': 'debug',
     config: 'node.json',
   };

@@ -98,6 +98,10 @@ export const serveFlags = {
     value: 'SWITCH',
     help: 'on: a user writes no design documents and no settings there. Recommended.',
   },
+  'per-user-bytes-max': {
+    value: 'BYTES',
+    help: "The size of each user's database, with its indexes (default 0: any). Recommended.",
+  },
   'log-level': { value: 'LEVEL', help: `One of ${logLevels.join(', ')} (default info).` },
   config: { value: 'FILE', help: 'JSON file with any of these, without dashes in front, and "limits".' },
 } as const satisfies FlagTable;
@@ -178,6 +182,7 @@ function toOptions(
     perUserPrefix: one('per-user-prefix'),
     perUserDelete: readSwitch('per-user-delete', one('per-user-delete')),
     perUserMemberOnly: readSwitch('per-user-member-only', one('per-user-member-only')),
+    perUserBytesMax: one('per-user-bytes-max') && Number(one('per-user-bytes-max')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
   const given = Object.entries(present).filter(([, value]) => value !== undefined);
@@ -249,7 +254,8 @@ function fileValue(key: string, value: unknown): readonly string[] {
     throw unknown('config key', `"${key}"`, [...known, 'limits'].map(quoted));
   if (key === 'peers' && isObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
-  if (key === 'session-minutes' && typeof value === 'number') return [String(value)];
+  if ((key === 'session-minutes' || key === 'per-user-bytes-max') && typeof value === 'number')
+    return [String(value)];
   const list = Array.isArray(value) ? value : [value];
   if (!list.every((item) => typeof item === 'string')) {
     throw new OptionsError(

@@ -319,7 +319,7 @@ export class Page {
 
   #failed(error: unknown): void {
     this.#context.onFailure(error, this);
-    if (!(error instanceof TercetError) || error.status >= 500) return;
+    if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded')) return;
     for (const editor of this.#editors) editor.send(refusal(`The text cannot be stored: ${error.reason}`));
     // No later attempt would do better, and nobody is here who could change the text.
     if (this.#editors.size === 0) this.#context.onIdle(this);

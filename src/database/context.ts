@@ -6,6 +6,7 @@ import type { DatabaseKeys } from '../store/keys.ts';
 import type { KeyRange, Store } from '../store/store.ts';
 import type { Database } from './database.ts';
 import type { LeaderlessOptions } from './leaderless.ts';
+import type { SizeRules } from './size-limit.ts';
 import type { Judge } from './validation.ts';
 import type { Writes } from './writes.ts';
 
@@ -27,6 +28,8 @@ export interface DatabaseContext {
   readonly routeWrites?: ((database: Database, local: Writes) => Writes) | undefined;
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly judge?: Judge | undefined;
+  /** Absent: the database may have any size. */
+  readonly sizes?: SizeRules | undefined;
   /** See BlobContext. */
   readonly isLogged?: boolean;
   /** Whether the log is that of a region: other regions write, too, so revisions have stamps and conflicts are settled. */

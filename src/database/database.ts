@@ -33,6 +33,7 @@ import { Mending } from './mending.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
+  Author,
   BlobReference,
   ChangesBatch,
   ChangesQuery,
@@ -61,6 +62,7 @@ import {
 import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
 import { mayShowChange, mayShowPlace } from './shown-changes.ts';
+import { SizeLimit } from './size-limit.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
 import { readSynced } from './synced-reads.ts';
 import type { Transaction } from './transaction.ts';
@@ -91,9 +93,10 @@ export class Database {
   /** Present only in a multi-leader database. In others, a log or quorums decide on writes. */
   readonly #settler: ConflictSettler | undefined;
   readonly #validation: Validation;
-  /** Most databases never need these two parts, so each is made at its first use. */
+  /** Most databases never need these parts, so each is made at its first use. */
   #blobs: Blobs | undefined;
   #mending: Mending | undefined;
+  #size: SizeLimit | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, Readonly<Record<FeedMark['kind'], number>>> | undefined;
   /** The end of the feed with the turn that is on its way to the disk. */
@@ -209,22 +212,23 @@ export class Database {
     if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
     return this.#validation.write(edits, {
       propose: (turn, edit) => proposedByEdit(turn, edit, this.#applySettings),
-      write: (judged) => this.#writes.edit(judged, options),
+      write: (judged) => this.#withinSize(judged, (fitting) => this.#writes.edit(fitting, options)),
       settled: (ids) => this.#writes.settled?.(ids),
     });
   }
 
   /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */
   async transact({ edits, reads }: Transaction, options: WriteOptions = {}): Promise<readonly Revision[]> {
-    if (this.#writes.transact === undefined)
-      throw failure('bad_request', 'A transaction needs a single-leader database.');
+    const transact = this.#writes.transact?.bind(this.#writes);
+    if (transact === undefined) throw failure('bad_request', 'A transaction needs a single-leader database.');
     // One round is enough, unless a design document changes in between.
     for (let isAgain = false; ; isAgain = true) {
       if (isAgain || this.hasValidation) await this.#writes.settled?.(edits.map(({ id }) => id));
       const { judged, refusal } = await this.#validation.judgeAll(edits, (turn, edit) =>
         proposedByEdit(turn, edit, this.#applySettings),
       );
-      const outcome = await this.#writes.transact({ edits: judged, reads }, options);
+      const write = () => transact({ edits: judged, reads }, options);
+      const outcome = await (this.#sizeFor(edits[0]?.author)?.all(judged, write) ?? write());
       if (outcome.kind === 'failed') throw outcome.error;
       if (outcome.kind !== 'unjudged') return outcome.revisions;
       // A conflict goes before a refusal, because the client may write something else once it has read again.
@@ -248,7 +252,7 @@ export class Database {
   async insert(revisions: readonly ReplicatedRevision[], options: WriteOptions = {}): Promise<EditOutcome[]> {
     const outcomes = await this.#validation.write(revisions, {
       propose: proposedByReplication,
-      write: (judged) => this.#writes.insert(judged, options),
+      write: (judged) => this.#withinSize(judged, (fitting) => this.#writes.insert(fitting, options)),
       settled: (ids) => this.#writes.settled?.(ids),
     });
     return outcomes.filter((outcome) => outcome.kind === 'failed');
@@ -408,7 +412,8 @@ export class Database {
     }: { readonly id: string; readonly named: string | undefined; readonly body: Uint8Array | undefined },
     options: WriteOptions = {},
   ): Promise<string> {
-    return this.#writes.writeLocal({ id, base: named, replaces: 'anything', body }, options);
+    const write = () => this.#writes.writeLocal({ id, base: named, replaces: 'anything', body }, options);
+    return this.#sizeFor(options.author)?.local(id, body, write) ?? write();
   }
 
   localDocuments(query: LocalDocumentsQuery): AsyncIterable<readonly LocalDocument[]> {
@@ -421,7 +426,8 @@ export class Database {
   /** Streams a content in. Equal contents are stored once. @throws TercetError too_large above `bytesMax` */
   storeBlob(content: BlobContent, bytesMax: number, options: WriteOptions = {}): Promise<BlobReference> {
     this.#mustExist();
-    return this.#writes.storeBlob(content, bytesMax, options);
+    const store = (counted: BlobContent) => this.#writes.storeBlob(counted, bytesMax, options);
+    return this.#sizeFor(options.author)?.content(content, store) ?? store(content);
   }
 
   /** Streams a content out, from byte `start` up to but not including `end`. */
@@ -431,6 +437,38 @@ export class Database {
   ): AsyncIterable<Uint8Array> {
     this.#mustExist();
     return this.blobs.read(blob, range);
+  }
+
+  // --- size
+
+  /** The size within which users have to keep the database. Undefined: there is none. */
+  get bytesMax(): number | undefined {
+    return this.#context.sizes?.bytesMax(this.name);
+  }
+
+  /** The writes of one call have one author. */
+  #withinSize<Write extends DocumentEdit | ReplicatedRevision>(
+    writes: readonly Write[],
+    write: (fitting: readonly Write[]) => Promise<EditOutcome[]>,
+  ): Promise<EditOutcome[]> {
+    return this.#sizeFor(writes[0]?.author)?.some(writes, write) ?? write(writes);
+  }
+
+  #sizeFor(author: Author | undefined): SizeLimit | undefined {
+    return author === undefined || author.isAdmin ? undefined : this.#sizeLimit();
+  }
+
+  #sizeLimit(): SizeLimit | undefined {
+    if (this.bytesMax === undefined) return undefined;
+    this.#size ??= new SizeLimit(this.#context, {
+      database: this,
+      counters: () => this.#counters,
+      compact: () => {
+        if (this.#gone === undefined) this.compact();
+        return this.#compaction;
+      },
+    });
+    return this.#size;
   }
 
   // --- settings and upkeep
@@ -645,6 +683,7 @@ export class Database {
     await this.#blobs?.retire();
     await settling;
     await this.#writer.idle();
+    await this.#size?.idle();
     await this.#compaction;
   }
 
@@ -747,6 +786,7 @@ export class Database {
     if (this.#compaction === undefined && this.#gone === undefined && isCompactionDue(this.#counters)) {
       this.compact();
     }
+    if (this.#gone === undefined) this.#sizeLimit()?.watch();
     this.#commits.committed();
     this.#context.onCommit(true);
   }

@@ -22,6 +22,7 @@ import type { Database } from './database.ts';
 import { openDatabase } from './database.ts';
 import type { Replication } from './model.ts';
 import { keepSettings, returnSettings } from './settings-document.ts';
+import type { SizeRules } from './size-limit.ts';
 import type { Judge } from './validation.ts';
 import type { Writes } from './writes.ts';
 
@@ -94,6 +95,12 @@ export class Databases {
   #sweeping: Promise<void> = Promise.resolve();
   #counting: Promise<void> = Promise.resolve();
   #routeWrites: RouteWrites | undefined;
+  #sizeRules: SizeRules | undefined;
+  /** Databases are opened before the settings that give them a size can be read. */
+  readonly #sizes: SizeRules = {
+    bytesMax: (name) => this.#sizeRules?.bytesMax(name),
+    indexBytes: async (database, options) => this.#sizeRules?.indexBytes(database, options) ?? 0,
+  };
   #closed = false;
   #isExchanging = false;
 
@@ -115,6 +122,10 @@ export class Databases {
       for (const { key } of entries) this.sweepLater(droppedNumberOf(key));
     }
     return this;
+  }
+
+  limitSizes(rules: SizeRules): void {
+    this.#sizeRules = rules;
   }
 
   /** @throws TercetError not_found */
@@ -329,6 +340,7 @@ export class Databases {
       clock,
       random,
       judge,
+      sizes: this.#sizes,
       node,
       name,
       incarnation,

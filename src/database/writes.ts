@@ -5,7 +5,14 @@
 
 import type { Revision } from '../document/revision.ts';
 import type { BlobContent } from './blobs.ts';
-import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from './model.ts';
+import type {
+  Author,
+  BlobReference,
+  DocumentEdit,
+  EditOutcome,
+  PurgeOutcome,
+  ReplicatedRevision,
+} from './model.ts';
 import type { DatabaseSettings } from './settings.ts';
 import type { Transaction, TransactionOutcome } from './transaction.ts';
 import type { Turn } from './turn.ts';
@@ -16,6 +23,8 @@ import type { Turn } from './turn.ts';
  */
 export interface WriteOptions {
   readonly ack?: AckWish | undefined;
+  /** The author of a content or of a local document, whom the size of the database may limit. Edits name their own. */
+  readonly author?: Author | undefined;
   /**
    * The user who writes, in the form that nodes send to each other. Only edits that have it may be forwarded to the
    * leader.

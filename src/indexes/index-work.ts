@@ -25,6 +25,7 @@ import type {
 } from '../services/indexes.ts';
 import { openPlainLevel, type PlainLevel } from '../store/plain-level.ts';
 import { readCollation } from './collation.ts';
+import { IndexSizes } from './index-sizes.ts';
 import {
   type ChangedDocument,
   type DocumentFailure,
@@ -104,6 +105,7 @@ export class IndexWork {
   readonly #opened = new Map<number, Opened>();
   readonly #cursors = new Map<number, Cursor>();
   readonly #cache = new RowCache();
+  readonly #sizes: IndexSizes;
   #lastCursor = 0;
 
   private constructor(
@@ -115,6 +117,10 @@ export class IndexWork {
     this.#engine = engine;
     this.#sortKeys = sortKeys;
     this.#limits = limits;
+    this.#sizes = new IndexSizes(level, async (database) => {
+      const range = { gte: databasePrefix(database), lt: databasePrefix(database + 1) };
+      return (await level.values(range).all()).map((value) => entryIn(value).number);
+    });
   }
 
   static async begin({ directory, limits }: IndexWorkOptions): Promise<IndexWork> {
@@ -135,6 +141,8 @@ export class IndexWork {
         return this.#open(question.database, question.definition);
       case 'take':
         return this.#take(question, giveSign);
+      case 'bytes':
+        return this.#sizes.bytes(question.database, question);
       case 'clear':
         await this.#indexOf(question.index).rows.clear();
         return this.#stateOf(question.index);
@@ -260,6 +268,7 @@ export class IndexWork {
       documents,
       index,
       isCareful,
+      size,
       through,
     }: Extract<IndexQuestion, { kind: 'take' }>,
     giveSign: GiveSign,
@@ -291,6 +300,7 @@ export class IndexWork {
       await rows.apply([], { ...before, failures, lastFailure, overLimit });
       requireRunning({ lastFailure, overLimit });
     }
+    if (size !== undefined) await this.#sizes.admit(taken, size);
     const parts = partsOf(taken);
     for (const part of parts.slice(0, -1)) await rows.apply(part, rows.header, { areNew });
     await rows.apply(parts.at(-1) ?? [], { ...through, failures, lastFailure, overLimit }, { areNew });

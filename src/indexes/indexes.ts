@@ -105,6 +105,8 @@ export class NodeIndexes implements Indexes {
   readonly #designs = new DesignUpdates((database, definition) =>
     this.#openOne(database, definition, 'true'),
   );
+  /** The bytes of a database's indexes, so that its writes do not wait for the thread. */
+  readonly #bytes = new WeakMap<Database, number | 'changed'>();
   readonly #cleanups: DueCleanups;
   readonly #answerMsMax: number;
   #isClosed = false;
@@ -163,6 +165,19 @@ export class NodeIndexes implements Indexes {
 
   async cleanUp(database: Database, definitions: readonly IndexDefinition[]): Promise<void> {
     await this.#keep(database, definitions, { nowMs: this.#options.clock.now(), unusedMsMax: 0 });
+  }
+
+  /** @param options.reclaims removes indexes that no design document names, and frees the room of replaced rows */
+  async bytesOf(database: Database, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
+    const known = this.#bytes.get(database);
+    if (known === 0 || (typeof known === 'number' && !reclaims)) return known;
+    const used = await this.#options.usedIn?.(database);
+    if (reclaims && used !== undefined) await this.cleanUp(database, used);
+    const question = { kind: 'bytes', database: this.#identityOf(database).number, reclaims } as const;
+    const hasNone = !this.#bytes.has(database) && used?.length === 0;
+    const bytes = hasNone ? 0 : await this.#again(() => this.#ask<number>(question));
+    this.#bytes.set(database, bytes);
+    return bytes;
   }
 
   describe(
@@ -278,7 +293,10 @@ export class NodeIndexes implements Indexes {
       changesTotal: 0,
       waiting: 1,
     };
-    const done = this.#build(database, { definition, name, task }).finally(() => this.#building.delete(name));
+    const done = this.#build(database, { definition, name, task }).finally(() => {
+      this.#building.delete(name);
+      this.#bytes.set(database, 'changed');
+    });
     this.#building.set(name, { task, done });
     const state = await done;
     this.#remember(name, state);
@@ -327,8 +345,11 @@ export class NodeIndexes implements Indexes {
     const areNew = feed.from === 0 && (feed.isAnew || state.at === undefined);
     if (feed.isAnew || hasRemains) send(this.#ask({ kind: 'clear', index: state.index }));
     let after = feed.from;
+    const { bytesMax } = database;
+    const size =
+      bytesMax === undefined ? undefined : { database: this.#identityOf(database).number, bytesMax };
     for await (const { documents, through } of batchesOf(feed, definition)) {
-      send(this.#take(name, { index: state.index, documents, areNew, after, through, changed }));
+      send(this.#take(name, { index: state.index, documents, areNew, after, through, changed, size }));
       changed = [];
       after = through.place;
       task.changesDone = after - feed.from;

@@ -85,7 +85,11 @@ export type IndexQuestion =
       readonly through: IndexedPlace;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
+      /** The number of the database and its size, if it has one. */
+      readonly size: { readonly database: number; readonly bytesMax: number } | undefined;
     }
+  /** Answers the bytes of all indexes of a database. */
+  | { readonly kind: 'bytes'; readonly database: number; readonly reclaims: boolean }
   /** Empties an index. Answers {@link IndexState}. */
   | { readonly kind: 'clear'; readonly index: number }
   /** Computes some of the reductions that a query needs. Answers whether all of them are ready. */

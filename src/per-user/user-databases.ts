@@ -6,6 +6,7 @@
  * first.
  */
 
+import { isPublic } from '../access/database-security.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { leaderWaitMs } from '../config.ts';
 import { failure, TercetError } from '../errors.ts';
@@ -37,6 +38,8 @@ export class UserDatabases implements UserDatabaseServices {
   readonly #context: UserDatabasesContext;
   #known: { readonly written: SettingSections; readonly section: PerUserSection } | undefined;
 
+  #advice = '';
+
   constructor(context: UserDatabasesContext) {
     this.#context = context;
     this.byOption = context.byOption;
@@ -54,6 +57,30 @@ export class UserDatabases implements UserDatabaseServices {
     if (this.#known?.written !== written)
       this.#known = { written, section: perUserSection(this.byOption, written.get('couch_peruser')) };
     return this.#known.section;
+  }
+
+  /** The size of a user's database. Undefined for other databases, and when there is no size. */
+  bytesMax(database: string): number | undefined {
+    // A commit of `_users` must not read the settings, which it may be changing.
+    if (database.startsWith('_') || this.#userOf(database) === undefined) return undefined;
+    return Number(this.section().bytes_max) || undefined;
+  }
+
+  /** Warns whenever the settings begin to let strangers take too much. */
+  warnOfOpenSignUp(): void {
+    const { databases, log, written } = this.#context;
+    if (this.#enabledSection() === undefined || !databases.has('_users')) return;
+    const { bytes_max: bytesMax, member_only: isMemberOnly } = this.section();
+    const isEditable = written.sections().get('couchdb')?.get('users_db_security_editable') === 'true';
+    const missing = [
+      ...(isMemberOnly === 'true' ? [] : ['--per-user-member-only on, or strangers run functions here']),
+      ...(Number(bytesMax) > 0 ? [] : ['--per-user-bytes-max, or one stranger can fill the disk']),
+    ];
+    const isOpen = isEditable && isPublic(databases.get('_users').security());
+    const advice = isOpen ? missing.join('; and ') : '';
+    if (advice !== '' && advice !== this.#advice)
+      log.warn({}, `anybody can sign up and gets a database: add ${advice}`);
+    this.#advice = advice;
   }
 
   existsFor(user: string): boolean {
@@ -115,9 +142,14 @@ export class UserDatabases implements UserDatabaseServices {
   }
 
   #userOf(database: string): string | undefined {
+    const section = this.#enabledSection();
+    return section && userOf(section.database_prefix, database);
+  }
+
+  #enabledSection(): PerUserSection | undefined {
     try {
       const section = this.section();
-      return section.enable === 'true' ? userOf(section.database_prefix, database) : undefined;
+      return section.enable === 'true' ? section : undefined;
     } catch (cause) {
       // The disk may have lost the settings with `_users`. Requests to other databases go on until the leader restores them.
       if (cause instanceof TercetError) return undefined;

@@ -64,7 +64,7 @@ export function createUserDatabases(
   const { cluster, databases, written } = context;
   // The commit that changes a setting also starts the upkeep, which has to see the new value.
   databases.onCommit((name) => name === '_users' && written.refresh());
-  return new UserDatabases({
+  const userDatabases = new UserDatabases({
     ...context,
     byOption: perUser,
     replicationOf: (strategy) =>
@@ -73,6 +73,9 @@ export function createUserDatabases(
         standard: 'single-leader',
       }),
   });
+  userDatabases.warnOfOpenSignUp();
+  databases.onCommit((name) => name === '_users' && userDatabases.warnOfOpenSignUp());
+  return userDatabases;
 }
 
 /** @throws TercetError `service_unavailable` on a node that keeps no users: it cannot say that a user does not exist */

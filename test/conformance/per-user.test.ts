@@ -1,6 +1,6 @@
 /** A private database for each user, in a cluster of three nodes. The tests build on each other. */
 
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { strategyNames } from '../../src/strategies.ts';
@@ -175,6 +175,90 @@ describe('what an admin has taken from a user', () => {
     await change(documentOf('kim'), 'kim');
     expect(await statusOf('kim', 1, 'PUT', `${databaseOf('kim')}/_design/a`, {})).toBe(403);
   });
+});
+
+describe.each(strategyNames)('a %s database with a size', (strategy) => {
+  const text = (length: number) => randomBytes(length / 2).toString('hex');
+  const file = (length: number) => ({
+    a: { content_type: 'a/b', data: randomBytes(length).toString('base64') },
+  });
+
+  async function databaseFor(purpose: string) {
+    const user = `${purpose} ${strategy}`;
+    await set('couch_peruser/strategy', strategy);
+    await set('couch_peruser/bytes_max', '1000000');
+    await add(user);
+    return (method: string, path: string, body?: unknown, asker = user) =>
+      ask(asker, 1, method, `${databaseOf(user)}/${path}`, body);
+  }
+
+  test('refuses every way to grow, and has room again after deletions', async () => {
+    const own = await databaseFor('full');
+    const puts = await Promise.all(
+      [0, 1, 2, 3, 4, 5].map((n) => own('PUT', `d${n}`, { text: text(300_000) })),
+    );
+    expect(puts.map(({ status }) => status).sort()).toEqual([201, 201, 201, 507, 507, 507]);
+    const large = { text: text(300_000) };
+    const docs = [large, { _attachments: file(300_000) }, { ...large, _id: '_local/b' }, { _id: 'small' }];
+    const rows = (await own('POST', '_bulk_docs', { docs })).body.map((row: Reply['body']) => row.error);
+    expect(rows).toEqual(['quota_exceeded', 'quota_exceeded', 'quota_exceeded', undefined]);
+    const copied = { new_edits: false, docs: [{ ...large, _id: 'copied', _rev: '1-a' }] };
+    const errors = [
+      (await own('POST', '_bulk_docs', copied)).body[0].error,
+      (await own('PUT', 'with/file', large)).body.error,
+      (await own('PUT', '_local/a', large)).body.error,
+      (await own('PUT', 'gone', { ...large, _deleted: true })).body.error,
+    ];
+    if (strategy === 'single-leader')
+      errors.push((await own('POST', '_transact', { reads: {}, docs: [large] })).body.error);
+    expect(new Set(errors)).toEqual(new Set(['quota_exceeded']));
+
+    const byAdmin = await own('PUT', 'by-admin', large, 'root');
+    expect([byAdmin.status, (await own('PUT', '_local/checkpoint', {})).status]).toEqual([201, 201]);
+    const name = databaseOf(`full ${strategy}`).slice(1);
+    await eventually(
+      async () => nodes.every((node) => node.databases.get(name).documentCount() === 5),
+      'nodes copy beyond the size',
+    );
+    const [first, second] = puts.filter(({ status }) => status === 201).map(({ body }) => body);
+    expect((await own('DELETE', `${first.id}?rev=${first.rev}`)).status).toBe(200);
+    const _revisions = { start: 2, ids: ['b', second.rev.slice(2)] };
+    const deletion = { new_edits: false, docs: [{ _id: second.id, _deleted: true, _revisions }] };
+    expect((await own('POST', '_bulk_docs', deletion)).body).toEqual([]);
+    expect((await own('PUT', 'again', large)).status).toBe(201);
+  });
+
+  test('takes edits of one document that add up to three times the size', async () => {
+    const own = await databaseFor('busy');
+    let _rev: string | undefined;
+    for (let count = 0; count < 15; count++) {
+      const { body, status } = await own('PUT', 'diary', { _rev, text: text(200_000) });
+      expect(status).toBe(201);
+      _rev = body.rev;
+    }
+  });
+});
+
+test('indexes stop at the size, count for it, and refusals are counted', async () => {
+  await set('couch_peruser/strategy', 'multi-leader');
+  await add('vera');
+  const own = (method: string, path: string, body?: unknown) =>
+    ask('vera', 1, method, `${databaseOf('vera')}/${path}`, body);
+  const view = (count: number) => {
+    const map = `function () { for (var n = 0; n < ${count}; n++) { var text = '';
+      while (text.length < 30000) text += Math.random().toString(36); emit(n, text) } }`;
+    return { views: { rows: { map } } };
+  };
+  await own('PUT', 'empty', {});
+  await own('PUT', '_design/huge', view(40));
+  expect((await own('GET', '_design/huge/_view/rows?limit=0')).status).toBe(507);
+  await own('PUT', '_design/large', view(25));
+  expect((await own('GET', '_design/large/_view/rows?limit=0')).status).toBe(200);
+  const large = { text: 'x'.repeat(800_000) };
+  expect((await own('PUT', 'first', large)).status).toBe(507);
+  const authorization = `Basic ${btoa('root:word')}`;
+  const metrics = await (await nodes[1]!.fetch('/metrics', { headers: { authorization } })).text();
+  expect(metrics).toMatch(/tercet_limit_refusals_total\{.*bytes_max.*\} [1-9]/);
 });
 
 test('a name, a setting or an option that cannot work is refused with the reason', async () => {

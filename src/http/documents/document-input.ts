@@ -1,6 +1,7 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
 import { limits } from '../../config.ts';
+import type { BlobContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   AttachmentEdit,
@@ -194,14 +195,24 @@ async function storeInline(
   const { attachmentBytesMax } = exchange.services.http.limits;
   const arrived = exchange.contents?.marked(base64);
   if (arrived !== undefined) {
-    const blob = await database.storeBlob(arrived, attachmentBytesMax, exchange.writeOptions);
+    const blob = await storeSent(exchange, database, arrived);
     if (encoding !== 'gzip') return blob;
     const content = inflated(database.readBlob(blob.blob));
-    return database.storeBlob(content, attachmentBytesMax, exchange.writeOptions);
+    return storeSent(exchange, database, content);
   }
   const bytes = Buffer.from(base64, 'base64');
   const content = encoding === 'gzip' ? await inflate(bytes, attachmentBytesMax) : bytes;
-  return database.storeBlob(once(content), attachmentBytesMax, exchange.writeOptions);
+  return storeSent(exchange, database, once(content));
+}
+
+/** Stores the content of an attachment. @throws TercetError `too_large`, `quota_exceeded` */
+export function storeSent(
+  { principal, services, writeOptions }: Exchange,
+  database: Database,
+  content: BlobContent,
+): Promise<BlobReference> {
+  const { attachmentBytesMax } = services.http.limits;
+  return database.storeBlob(content, attachmentBytesMax, { ...writeOptions, author: principal });
 }
 
 async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {

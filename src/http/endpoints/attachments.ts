@@ -14,6 +14,7 @@ import {
   baseRevision,
   documentEdit,
   revisionParameter,
+  storeSent,
   writtenRevision,
 } from '../documents/document-input.ts';
 import { baseReadable, writeEdits } from '../documents/repeated-writes.ts';
@@ -137,7 +138,7 @@ async function storeContent(exchange: Exchange, database: Database): Promise<Blo
   const sent = streamSentBody(exchange, attachmentBytesMax);
   const compressed = isCompressed ? new MeasuredContent(sent) : undefined;
   const content = compressed === undefined ? sent : inflated(compressed);
-  const blob = await database.storeBlob(content, attachmentBytesMax, exchange.writeOptions);
+  const blob = await storeSent(exchange, database, content);
   const md5 = exchange.header('content-md5');
   if (md5 === undefined || [blob.digest, compressed?.digest()].includes(`md5-${md5}`)) return blob;
   throw failure('bad_request', 'The content does not have the digest that Content-MD5 says.');

@@ -27,6 +27,7 @@ import { longBody } from '../documents/long-documents.ts';
 import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
+import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow, sendJson } from '../exchange/respond.ts';
 import { asObject, member } from '../input/json-guard.ts';
@@ -94,6 +95,9 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     return;
   }
   const results = await writeRows(exchange, database, { rows, newEdits }, device);
+  for (const result of results)
+    if (result.kind === 'failed' && result.error.limit !== undefined)
+      countRefusal(exchange.shared.counters, result.error.limit);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents) : undefined;
   sendJson(
@@ -212,8 +216,9 @@ async function prepare(
     const attachments = await storeAttachments(exchange, database, incoming.parsed.attachments);
     return { kind: 'ready', incoming, attachments };
   } catch (error) {
-    // An error from 500 up is the node's fault, not the document's, and so ends the whole request.
-    if (!(error instanceof TercetError) || error.status >= 500) throw error;
+    // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.
+    if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded'))
+      throw error;
     return { kind: 'settled', result: { kind: 'failed', id, error } };
   }
 }

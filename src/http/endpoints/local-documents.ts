@@ -98,7 +98,8 @@ export async function applyLocal(exchange: Exchange, database: Database, write: 
   if (deleted && database.readLocal(id) === undefined) await checkpoints?.catchUp(database, id);
   const replaced = database.readLocal(id)?.revision;
   const body = deleted ? undefined : write.body;
-  const revision = await database.replaceLocal({ id, named, body }, exchange.writeOptions);
+  const options = { ...exchange.writeOptions, author: exchange.principal };
+  const revision = await database.replaceLocal({ id, named, body }, options);
   await checkpoints?.tell(database, id, replaced);
   return revision;
 }

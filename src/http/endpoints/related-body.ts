@@ -18,6 +18,7 @@ import {
   type IncomingDocument,
   isReplication,
   storedTogetherBytes,
+  storeSent,
 } from '../documents/document-input.ts';
 import { documentsDepthMax, streamBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -180,9 +181,8 @@ async function storePart(
 ): Promise<BlobReference> {
   const isGzip = input.encoding === 'gzip' || part.headers.get('content-encoding') === 'gzip';
   const compressed = isGzip ? new MeasuredContent(part.content) : undefined;
-  const { attachmentBytesMax } = exchange.services.http.limits;
   const content = compressed === undefined ? part.content : inflated(compressed);
-  const blob = await database.storeBlob(content, attachmentBytesMax, exchange.writeOptions);
+  const blob = await storeSent(exchange, database, content);
   const name = JSON.stringify(input.name);
   // For content that a client compressed, CouchDB knows only the length of the compressed bytes.
   if (input.length !== undefined && ![blob.length, compressed?.length].includes(input.length)) {

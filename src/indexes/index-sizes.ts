@@ -1,0 +1,63 @@
+/**
+ * The room that the indexes of a database take together, for databases with a size. This runs in the thread of indexes.
+ *
+ * LevelDB tells only the size of its files, and new rows reach them late. So rows count as written until their range is compacted.
+ */
+
+import { failure } from '../errors.ts';
+import type { PlainLevel } from '../store/plain-level.ts';
+import type { IndexedDocument } from './row-index.ts';
+
+/** About what the keys of a row take besides its own key and id. */
+const rowBytes = 30;
+
+export class IndexSizes {
+  readonly #level: PlainLevel;
+  readonly #indexesOf: (database: number) => Promise<readonly number[]>;
+  /** By the number of the database. */
+  readonly #written = new Map<number, number>();
+
+  constructor(level: PlainLevel, indexesOf: (database: number) => Promise<readonly number[]>) {
+    this.#level = level;
+    this.#indexesOf = indexesOf;
+  }
+
+  /** @param options.reclaims frees the room of replaced rows first, which makes the figure exact */
+  async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
+    let bytes = 0;
+    for (const index of await this.#indexesOf(database)) {
+      const [from, to] = [prefixOf(index), prefixOf(index + 1)];
+      if (reclaims) await this.#level.compactRange(from, to);
+      bytes += await this.#level.approximateSize(from, to);
+    }
+    if (reclaims) this.#written.delete(database);
+    return bytes + (this.#written.get(database) ?? 0);
+  }
+
+  /**
+   * Indexes may take the whole size, whatever the documents take, so that a full database can be queried.
+   * @throws TercetError `quota_exceeded`
+   */
+  async admit(
+    documents: readonly IndexedDocument[],
+    { bytesMax, database }: { readonly database: number; readonly bytesMax: number },
+  ): Promise<void> {
+    let wanted = 0;
+    for (const { id, rows } of documents)
+      for (const { key, value } of rows)
+        wanted += rowBytes + id.length + Buffer.byteLength(JSON.stringify([key, value]));
+    if (wanted === 0) return;
+    const fits = async (reclaims: boolean) => (await this.bytes(database, { reclaims })) + wanted <= bytesMax;
+    if (wanted > bytesMax || !((await fits(false)) || (await fits(true)))) {
+      const reason = `The indexes of this database may have ${bytesMax} bytes. Emit less, or delete documents or indexes.`;
+      throw failure('quota_exceeded', reason);
+    }
+    this.#written.set(database, (this.#written.get(database) ?? 0) + wanted);
+  }
+}
+
+function prefixOf(index: number): Buffer {
+  const prefix = Buffer.alloc(4);
+  prefix.writeUInt32BE(index);
+  return prefix;
+}
