@@ -36,6 +36,7 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
   readonly catchUp?: () => Promise<void>;
   readonly beforeCreation?: UserDocumentsContext['beforeCreation'];
   readonly beforeChange?: UserDocumentsContext['beforeChange'];
+  readonly isNamedAdmin?: UserDocumentsContext['isNamedAdmin'];
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number;
   /** How long a session lasts without a request. */
@@ -94,6 +95,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   const proofs = context.secret === undefined ? undefined : peerProofs(context.secret, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = userDocumentHooks({
+    isNamedAdmin: context.isNamedAdmin,
     beforeCreation: context.beforeCreation,
     beforeChange: context.beforeChange,
     current: (id) => {

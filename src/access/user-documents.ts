@@ -21,6 +21,8 @@ export interface UserDocumentsContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
   readonly current: (id: string) => JsonObject | undefined;
   readonly hash: (password: string) => Promise<PasswordHash>;
+  /** Whether the `_security` of `_users` names this user as an admin. */
+  readonly isNamedAdmin?: ((principal: Principal) => boolean) | undefined;
   /** Runs before a client creates a user, and may refuse that. */
   readonly beforeCreation?:
     | ((name: string, how: { readonly isReplicated: boolean }) => Promise<void>)
@@ -30,6 +32,17 @@ export interface UserDocumentsContext {
 }
 
 export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks {
+  /** Looks only at the id, so that the answer is the same whether or not the user exists. */
+  const requireOwn = (id: string, principal: Principal): void => {
+    if (principal.isAdmin) return;
+    if (principal.name === undefined) throw failure('unauthorized');
+    if (id === `${userIdPrefix}${principal.name}`) return;
+    if (context.isNamedAdmin?.(principal) !== true) throw failure('not_found');
+    throw failure(
+      'forbidden',
+      'Only server admins may read and write other users. Admins of _users may not.',
+    );
+  };
   return {
     async beforeEdit(edit, principal) {
       // The other node has checked its revisions, and they must stay as they are.
@@ -53,13 +66,6 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       return without(document, hashMembers);
     },
   };
-}
-
-/** Looks only at the id, so that the answer is the same whether or not the user exists. */
-function requireOwn(id: string, principal: Principal): void {
-  if (principal.isAdmin) return;
-  if (principal.name === undefined) throw failure('unauthorized');
-  if (id !== `${userIdPrefix}${principal.name}`) throw failure('not_found');
 }
 
 /** @throws TercetError `forbidden` with CouchDB's reasons */

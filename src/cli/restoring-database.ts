@@ -389,12 +389,22 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
     { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultSettings.purgedInfosLimit },
     { at: '/_security', value: security, usual: defaultSettings.security },
   ].filter(({ usual, value }) => value !== undefined && !isDeepStrictEqual(value, usual));
-  if (unusual.length > 0 && (isNew || (!name.startsWith('_') && (await isUntouched(node, path)))))
+  if (unusual.length > 0 && (isNew || (await isUntouched(node, path)))) {
     for (const { at, value } of unusual)
       await put(
         at,
         at === '/_security' && ids === undefined ? { ...security, tercet_restoring: true } : value,
       );
+  } else if (name === '_users' && ids === undefined) {
+    // This database always exists, so the operator may not expect that it keeps its settings.
+    const { tercet_restoring: _mark, ...present } = await patiently(() =>
+      node.json<SecurityObject>('GET', `${path}/_security`, { timeoutMs: callMsMax }),
+    );
+    if (!isDeepStrictEqual(present, security))
+      notes.push(
+        `_users was in use, and keeps its _security. That of the backup is ${JSON.stringify(security)}`,
+      );
+  }
   return { isNew, notes };
 }
 

@@ -2,7 +2,7 @@
 
 import { createHmac } from 'node:crypto';
 import { createAccess } from '../access/access.ts';
-import { requireDatabaseMember } from '../access/database-security.ts';
+import { isDatabaseAdmin, requireDatabaseMember } from '../access/database-security.ts';
 import { parseOnBehalfOf } from '../access/on-behalf-of.ts';
 import type { WrittenSettings } from '../access/written-settings.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -45,6 +45,7 @@ export function createNodeAccess(
     settings: written,
     beforeCreation: (name, how) => userDatabases.upkeep.beforeCreation(name, how),
     beforeChange: (name) => userDatabases.upkeep.beforeChange(name),
+    isNamedAdmin: (principal) => isDatabaseAdmin(principal, databases.get('_users').security()),
     tell: (text) => log.warn({}, text),
     readUser: (id) => readUser({ cluster, databases, stage }, id),
     // Without a quorum, the users and settings that are here have to be enough.

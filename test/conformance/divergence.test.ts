@@ -385,6 +385,22 @@ const access: Checks = {
     const { headers } = await fetch(`${node.url}/_session`, { method: 'POST', body });
     expect(headers.get('set-cookie')).toContain('; Max-Age=86400;');
   },
+  'admins-of-users': async () => {
+    const user = (name: string) => ({ _id: `org.couchdb.user:${name}`, name, roles: [], type: 'user' });
+    await request('POST', '/_users', { ...user('ida'), password: 'word', roles: ['staff'] });
+    const before = (await request('GET', '/_users/_security')).json;
+    const staff = { roles: ['staff'] };
+    await request('PUT', '/_users/_security', { admins: staff, members: staff });
+    const ida = { authorization: `Basic ${Buffer.from('ida:word').toString('base64')}` };
+    const answers = [
+      await request('PUT', '/_users/org.couchdb.user:new', user('new'), ida),
+      await request('POST', '/_users', user('new'), ida),
+      await request('GET', '/_users/org.couchdb.user:new', undefined, ida),
+    ];
+    await request('PUT', '/_users/_security', before);
+    for (const answer of answers)
+      expect(answer).toMatchObject({ status: 403, text: expect.stringContaining('Only server admins') });
+  },
   'replicate-for-admins': async () => {
     const user = { name: 'emil', password: 'a long password', roles: [], type: 'user' };
     expect((await request('PUT', '/_users/org.couchdb.user:emil', user)).status).toBe(201);

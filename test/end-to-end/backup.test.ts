@@ -301,6 +301,26 @@ test('many databases go through a pipe with their settings, and are reported in 
   }
 });
 
+test('sign-up is open again in a new cluster, and a _users in use keeps its _security with a note', async () => {
+  const start = () => harness.startNode({ flags });
+  const [from, to] = await Promise.all([start(), start()]);
+  await ask(from, 'PUT', '/_node/_local/_config/couchdb/users_db_security_editable', '"true"');
+  await ask(from, 'PUT', '/_users/_security', {});
+  const backup = join(await harness.temporaryDirectory(), 'open.backup');
+  await tercet(from, 'backup', backup);
+  const signUp = async (name: string) => {
+    const body = JSON.stringify({ name, password: 'word', type: 'user', roles: [] });
+    return (await fetch(`${to.url}/_users/org.couchdb.user:${name}`, { method: 'PUT', body })).status;
+  };
+  expect((await tercet(to, 'restore', backup)).code).toBe(0);
+  expect(await signUp('ida')).toBe(201);
+  await ask(to, 'PUT', '/_users/_security', { tercet_restoring: true });
+  expect(await signUp('early')).toBe(503);
+  await ask(to, 'PUT', '/_users/_security', { members: { roles: ['_admin'] } });
+  expect((await tercet(to, 'restore', backup)).text).toContain('keeps its _security');
+  expect(await signUp('late')).toBe(401);
+});
+
 test('a wrong file, a server that is no node and a release without backups get one sentence each', async () => {
   const other = createServer((request, response) => {
     if (request.url === '/_backup') response.writeHead(404).end('{"error":"not_found","reason":"missing"}');

@@ -157,5 +157,7 @@ export function isSignUp({ method, principal, segments, services }: Exchange, da
       : method === 'PUT' && id.startsWith(userIdPrefix) && id !== own;
   const isAllowed =
     services.settings?.sections().get('couchdb')?.get('users_db_security_editable') === 'true';
-  return isCreation && isAllowed && isPublic(database.security());
+  const security = database.security();
+  // During a restore a stranger could take the name of a user who is not back yet.
+  return isCreation && isAllowed && isPublic(security) && security.tercet_restoring !== true;
 }
