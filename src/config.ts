@@ -51,6 +51,12 @@ export const limits = {
   purgedRevisionsMax: 10_000,
   /** Conditions in a selector. Items of `$in` and `$nin` count only if they are arrays or objects. */
   selectorConditionsMax: 10_000,
+  /** Values in a selector, with all items of its lists. Each 32 characters of texts and names count as one more. */
+  selectorSizeMax: 500_000,
+  /** The time for compiling a selector, for planning its query, or for matching one document. */
+  selectorTimeMsMax: 5_000,
+  /** The work of one user or database that waits for one thread. Each question counts as 4,000 bytes at least. */
+  threadQueueBytesMax: 128_000_000,
   /** Names in `fields` of a query. */
   shownFieldsMax: 1_000,
   /** Fields of one index. */

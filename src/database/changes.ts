@@ -92,6 +92,7 @@ export async function* changes(
   }
 }
 
+type Matches = Extract<ChangesFilter, { readonly kind: 'matcher' }>['matches'];
 type FilterFunction = Extract<ChangesFilter, { readonly kind: 'function' }>['passes'];
 
 /** A row whose leaves the filter function has not judged yet. */
@@ -170,15 +171,19 @@ class FeedReader {
 
   /** The rows of some entries, in batches of bounded size, because a slow reader holds one batch in memory. */
   async *#batchesOf(entries: readonly Entry[]): AsyncIterable<ChangeRow[]> {
-    const isMatched = this.#query.filter?.kind === 'matcher';
+    const { filter } = this.#query;
     let rows: ChangeRow[] = [];
     let bytes = 0;
     let examined = 0;
     for (const { key, value } of entries) {
       const place = numberOf(key);
       examined += 1;
-      if (isMatched && examined % matchedPerTurn === 0) await setImmediate();
-      const row = this.#row(place, decodeChange(value));
+      if (filter?.kind === 'matcher' && examined % matchedPerTurn === 0) await setImmediate();
+      const record = decodeChange(value);
+      const row =
+        filter?.kind === 'matcher'
+          ? await this.#matchedRow(place, record, filter.matches)
+          : this.#row(place, record);
       this.place = place;
       if (row === undefined) continue;
       rows.push(row);
@@ -241,20 +246,23 @@ class FeedReader {
     return opened.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
   }
 
-  #row(place: number, record: ChangeRecord): ChangeRow | undefined {
+  async #matchedRow(place: number, record: ChangeRecord, matches: Matches): Promise<ChangeRow | undefined> {
+    const document = this.#document(record.id, record.winner);
+    if (document === undefined) return undefined;
+    const row = this.#row(place, record, document);
+    return (await matches(document)) ? row : undefined;
+  }
+
+  #row(place: number, record: ChangeRecord, known?: DocumentRevision): ChangeRow | undefined {
     const { filter, includeDocuments, style } = this.#query;
     const { id, deleted, winner } = record;
     if (filter?.kind === 'ids' && !filter.ids.has(id)) return undefined;
     if (filter?.kind === 'design' && !id.startsWith('_design/')) return undefined;
-    let document: DocumentRevision | undefined;
-    if (includeDocuments === true || filter?.kind === 'matcher') {
-      document = this.#document(id, winner);
-      if (document === undefined) return undefined;
-      if (filter?.kind === 'matcher' && !filter.matches(document)) return undefined;
-    }
+    const document = includeDocuments === true ? (known ?? this.#document(id, winner)) : undefined;
+    if (includeDocuments === true && document === undefined) return undefined;
     const revisions = style === 'all_docs' ? this.#leaves(record) : [winner];
     const sequence = this.#tokens.at(place);
-    if (includeDocuments !== true || document === undefined) return { sequence, id, deleted, revisions };
+    if (document === undefined) return { sequence, id, deleted, revisions };
     return { sequence, id, deleted, revisions, document };
   }
 

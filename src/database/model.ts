@@ -244,7 +244,7 @@ export interface ChangesQuery {
 export type ChangesFilter =
   | { readonly kind: 'ids'; readonly ids: ReadonlySet<string> }
   | { readonly kind: 'design' }
-  | { readonly kind: 'matcher'; readonly matches: (document: DocumentRevision) => boolean }
+  | { readonly kind: 'matcher'; readonly matches: (document: DocumentRevision) => boolean | Promise<boolean> }
   /** Decides on several documents at once, asynchronously. With `style: 'all_docs'` it decides on each leaf separately. */
   | {
       readonly kind: 'function';

@@ -16,8 +16,8 @@ import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { readJsonText } from '../document/json-text.ts';
 import { digestOf, generationOf, type Revision } from '../document/revision.ts';
 import { TercetError } from '../errors.ts';
-import { compileSelector } from '../query/selector.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
+import { SharedSelector } from '../selectors/shared-selector.ts';
 import { type DesignFunctions, filterWish } from '../services/functions.ts';
 import { isLost, unlessLost } from '../store/changed-on-disk.ts';
 import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
@@ -215,7 +215,7 @@ async function localFilter(
 ): Promise<ChangesFilter | undefined> {
   const { documentIds, selector, filter } = selection;
   if (documentIds !== undefined) return { kind: 'ids', ids: new Set(documentIds) };
-  if (selector !== undefined) return selectorFilter(selector);
+  if (selector !== undefined) return selectorFilter(database, selector);
   if (filter === undefined) return undefined;
   if (filter.name === '_design') return { kind: 'design' };
   const query = new Map([...Object.entries(filter.parameters), ['filter', filter.name]]);
@@ -239,11 +239,11 @@ async function localFilter(
 }
 
 /** A selector may use underscore members too, so it gets the document as clients see it. */
-function selectorFilter(selector: Readonly<Record<string, unknown>>): ChangesFilter {
-  const matches = compileSelector(selector);
+async function selectorFilter({ name }: Database, selector: object): Promise<ChangesFilter> {
+  const shared = await SharedSelector.compile(`database:${name}`, selector);
   return {
     kind: 'matcher',
-    matches: (document) => matches(JSON.parse(Buffer.from(renderDocument(document)).toString('utf8'))),
+    matches: (document) => shared.matches(renderDocument(document)),
   };
 }
 

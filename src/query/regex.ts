@@ -52,13 +52,15 @@ interface Program {
 
 /**
  * Compiles a pattern into a function that tells whether a text contains a match.
+ * @param work gets the most steps for each character of a text added
  * @throws TercetError `bad_arg` when the pattern is malformed, too long or unsupported
  */
-export function compileRegex(pattern: string): (text: string) => boolean {
+export function compileRegex(pattern: string, work = { steps: 0 }): (text: string) => boolean {
   const program = programOf(parseRegex(pattern), {
     isBackwards: false,
     total: { weight: 0, tests: new Map() },
   });
+  work.steps += program.total.weight;
   return (text) => text.length <= searchedLengthMax && search(program, text, () => true);
 }
 

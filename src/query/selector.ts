@@ -1,38 +1,133 @@
-/** Compiles the Mango selector of a client, within the limits of a node. conditions.ts says what a selector means. */
+/** Measures and compiles the Mango selector of a client, within the limits of a node. conditions.ts says what a selector means. */
 
 import { limits } from '../config.ts';
-import { withPlainNumbers } from '../document/exact-number.ts';
-import { isJsonObject, isPlainValue, isWithinDepth } from '../document/json-values.ts';
-import { badRequest } from '../errors.ts';
+import { ExactNumber, withPlainNumbers } from '../document/exact-number.ts';
+import { isJsonObject, isPlainValue } from '../document/json-values.ts';
+import { badRequest, failure } from '../errors.ts';
 import { compileCondition, type Matcher } from './conditions.ts';
 import { compileRegex } from './regex.ts';
+import { patternLengthMax } from './regex-parser.ts';
 
 const selectorDepthMax = 64;
+/** So many characters cost about as much as one value. */
+const charactersOfValue = 32;
+/** The steps of one comparison for each byte of a document. A search in a list makes several comparisons. */
+const stepsOfCondition = 4;
+const stepsOfLookup = 16;
 
-/**
- * @throws TercetError `bad_request` when the selector is not an object, `invalid_operator`, `bad_arg`
- */
-export function compileSelector(selector: unknown): Matcher {
-  if (!isJsonObject(selector)) throw badRequest('Selector error: expected a JSON object');
-  if (!isWithinDepth(selector, selectorDepthMax)) {
-    throw badRequest(`Selector error: nested deeper than ${selectorDepthMax}`);
-  }
-  if (countConditions(selector) > limits.selectorConditionsMax) {
-    throw badRequest(`Selector error: more than ${limits.selectorConditionsMax} conditions`);
-  }
-  // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
-  return compileCondition(withPlainNumbers(selector), { path: [], negated: false, compileRegex });
+/** Upper bounds of the work that a selector causes. */
+export interface SelectorMeasures {
+  /** The comparisons that a document may need. Plain values of `$in` and `$nin` do not count, because a set finds them. */
+  conditions: number;
+  /** In values. A long text counts as several. */
+  size: number;
+  /** Patterns, and Unicode properties in them, which take as long to compile. */
+  patterns: number;
+  /** The steps of matching for each byte of a document, without those of patterns. */
+  steps: number;
 }
 
-/** Counts the comparisons that a document may need. Plain values of `$in` and `$nin` do not count, because a set finds them. */
-function countConditions(value: unknown): number {
-  if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + countConditions(item), 1);
-  if (!isJsonObject(value)) return 1;
-  let count = 1;
-  for (const name of Object.keys(value)) {
-    const argument = value[name];
-    const isLookup = (name === '$in' || name === '$nin') && Array.isArray(argument);
-    count += countConditions(isLookup ? argument.filter((item) => !isPlainValue(item)) : argument);
+/**
+ * Stops at the first limit, so a huge selector costs no more than one within the limits.
+ * @throws TercetError `bad_request` when the selector is not an object, or beyond a limit
+ */
+export function measureSelector(selector: unknown): SelectorMeasures {
+  if (!isJsonObject(selector)) throw badRequest('Selector error: expected a JSON object');
+  const measures = { conditions: 0, size: 0, patterns: 0, steps: 0 };
+  measure(measures, selector, { name: '', depth: 0, pathLength: 0 });
+  return measures;
+}
+
+interface Place {
+  /** The member that has the value. */
+  readonly name: string;
+  readonly depth: number;
+  /** Each condition gets a copy of all names above it. */
+  readonly pathLength: number;
+}
+
+function measure(measures: SelectorMeasures, value: unknown, { depth, name, pathLength }: Place): void {
+  const size = sizeOf(value) + pathLength / charactersOfValue;
+  measures.conditions += 1;
+  measures.steps += stepsOfCondition + size - 1;
+  grow(measures, size);
+  if (measures.conditions > limits.selectorConditionsMax) {
+    const reason = `Selector error: more than ${limits.selectorConditionsMax} conditions`;
+    throw failure('bad_request', reason, { limit: 'selectorConditionsMax' });
   }
-  return count;
+  if (name === '$regex' && typeof value === 'string')
+    measures.patterns += value.slice(0, patternLengthMax).split(/\\p/i).length;
+  if (isLeaf(value)) return;
+  if (depth === selectorDepthMax) throw badRequest(`Selector error: nested deeper than ${selectorDepthMax}`);
+  if (isJsonObject(value)) {
+    for (const inner of Object.keys(value))
+      measure(measures, value[inner], {
+        name: inner,
+        depth: depth + 1,
+        pathLength: pathLength + inner.length,
+      });
+    return;
+  }
+  const isLookup = name === '$in' || name === '$nin';
+  let largest = 0;
+  for (const item of value as readonly unknown[]) {
+    if (isLookup && isLeaf(item)) {
+      largest = Math.max(largest, sizeOf(item));
+      grow(measures, sizeOf(item));
+    } else measure(measures, item, { name: '', depth: depth + 1, pathLength });
+  }
+  measures.steps += largest * stepsOfLookup;
+}
+
+function isLeaf(value: unknown): boolean {
+  return isPlainValue(value) || value instanceof ExactNumber;
+}
+
+function sizeOf(value: unknown): number {
+  return typeof value === 'string' ? 1 + value.length / charactersOfValue : 1;
+}
+
+function grow(measures: SelectorMeasures, size: number): void {
+  measures.size += size;
+  if (measures.size <= limits.selectorSizeMax) return;
+  const reason = `Selector error: larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;
+  throw failure('bad_request', reason, { limit: 'selectorSizeMax' });
+}
+
+/** Whether any JSON value is within a size, counted as that of a selector. */
+export function isWithinSize(whole: unknown, sizeMax: number): boolean {
+  let left = sizeMax;
+  const fits = (value: unknown): boolean => {
+    left -= sizeOf(value);
+    if (left < 0) return false;
+    return isPlainValue(value) || (Array.isArray(value) ? value : Object.values(value as object)).every(fits);
+  };
+  return fits(whole);
+}
+
+export interface CompiledSelector {
+  readonly matches: Matcher;
+  /** The most steps of its patterns for each character of a document. */
+  readonly patternSteps: number;
+}
+
+/**
+ * Takes as long as the selector demands. The main thread uses selectors/shared-selector.ts.
+ * @throws TercetError as {@link measureSelector}; `invalid_operator`, `bad_arg`
+ */
+export function compileSelector(selector: unknown): Matcher {
+  measureSelector(selector);
+  // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
+  return compileMeasured(withPlainNumbers(selector)).matches;
+}
+
+/** @param selector one that {@link measureSelector} accepts, with plain numbers */
+export function compileMeasured(selector: unknown): CompiledSelector {
+  const work = { steps: 0 };
+  const matches = compileCondition(selector, {
+    path: [],
+    negated: false,
+    compileRegex: (pattern) => compileRegex(pattern, work),
+  });
+  return { matches, patternSteps: work.steps };
 }

@@ -7,7 +7,7 @@ import { requireDesign } from './design-document.ts';
 async function write(body: object, id = '_design/d'): Promise<void> {
   const limits = { depthMax: 32, documentIdBytesMax: 7_168, attachmentNameBytesMax: 1_024 };
   const services = { functions: noFunctions } as Services;
-  await requireDesign({ services }, { id, parsed: parseDocument(body, limits) });
+  await requireDesign({ services, tenant: 'user:ann' }, { id, parsed: parseDocument(body, limits) });
 }
 
 const map = 'function (doc) { emit(doc._id); }';

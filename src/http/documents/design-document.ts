@@ -5,7 +5,7 @@
 
 import { failure } from '../../errors.ts';
 import { builtInReducer } from '../../query/built-in-reduces.ts';
-import { compileSelector } from '../../query/selector.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
@@ -32,13 +32,15 @@ const kinds: readonly (readonly [way: string, allowed: readonly Kind[]])[] = [
  * @throws TercetError `invalid_design_doc`, `compilation_error`
  */
 export function requireDesign(
-  { services }: Pick<Exchange, 'services'>,
+  { services, tenant }: Pick<Exchange, 'services' | 'tenant'>,
   { id, parsed }: IncomingDocument,
 ): Promise<void> | undefined {
   if (!id.startsWith('_design/') || parsed.deleted) return undefined;
   const body = asObject(JSON.parse(Buffer.from(parsed.body).toString('utf8')));
   requireMembers(body);
-  return services.functions.mustCompile(body);
+  const validation = member(body, 'validate_doc_update');
+  const compiled = typeof validation === 'object' ? SharedSelector.compile(tenant, validation) : undefined;
+  return Promise.resolve(compiled).then(() => services.functions.mustCompile(body));
 }
 
 function requireMembers(body: JsonObject): void {
@@ -48,8 +50,6 @@ function requireMembers(body: JsonObject): void {
   }
   const isMango = member(body, 'language') === 'query';
   requireKind(body, ['validate_doc_update'], isMango ? ['object', 'string'] : ['string']);
-  const validation = member(body, 'validate_doc_update');
-  if (typeof validation === 'object') compileSelector(validation);
   const views = asObject(member(body, 'views') ?? {});
   // Mango's indexes are stored as views whose map is an object.
   const mapKind = isMango ? 'object' : 'string';

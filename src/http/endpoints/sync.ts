@@ -16,7 +16,7 @@ import {
   type SyncOpening,
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors.ts';
-import { compileSelector } from '../../query/selector.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { requireDeviceUser } from '../devices/device-user.ts';
 import { firstPosition, positionText, resumedPosition, type SyncPosition } from '../devices/sync-position.ts';
 import { readJsonObject } from '../exchange/body.ts';
@@ -38,7 +38,7 @@ const recentGenerations = 20;
 interface Sending {
   readonly answer: StreamedAnswer;
   readonly database: Database;
-  readonly isWanted: (document: SyncedDocument) => boolean;
+  readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
 }
 
 export async function sync(exchange: Exchange, database: Database): Promise<void> {
@@ -46,7 +46,7 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   requireDeviceUser(exchange, body);
   const ids = parseIds(member(body, 'ids') ?? []);
   const selector = member(body, 'selector');
-  const isWanted = wantedBy(selector);
+  const isWanted = await wantedBy(exchange, selector);
   const first = firstPosition(exchange, database, selector);
   const start = resumedPosition(member(body, 'position'), first);
   const answer = new StreamedAnswer(exchange, { contentType: 'application/x-ndjson' });
@@ -56,7 +56,7 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   for (const id of ids) {
     await answer.turn();
     const document = database.readSynced(id);
-    addLine(answer, isWanted(document) ? document : goneDocument(id));
+    addLine(answer, (await isWanted(document)) ? document : goneDocument(id));
     if (answer.isFull) await answer.flush();
   }
   const { end, since } = await sendChanges({ answer, database, isWanted }, start);
@@ -75,7 +75,7 @@ async function sendChanges({ answer, database, isWanted }: Sending, start: SyncP
     for (const { id, sequence } of batch.rows) {
       await answer.turn();
       const document = database.readSynced(id, generations);
-      if (isWanted(document)) length += addLine(answer, document);
+      if (await isWanted(document)) length += addLine(answer, document);
       else if (Number.parseInt(sequence, 10) > unknownThrough) length += addLine(answer, goneDocument(id));
       if (++rows >= answerRowsMax || length >= answerLengthMax)
         return { since: sequence, end: 'more' as const };
@@ -98,14 +98,16 @@ function addLine(answer: StreamedAnswer, line: SyncOpening | SyncedDocument | Sy
 }
 
 /** A document comes when one of its sides matches. Deletions always come, so that a new document of that id follows them. */
-function wantedBy(selector: unknown): Sending['isWanted'] {
-  const matches = selector === undefined ? undefined : compileSelector(selector);
-  return ({ id, sides, versions }) => {
+async function wantedBy({ tenant }: Exchange, selector: unknown): Promise<Sending['isWanted']> {
+  const shared = selector === undefined ? undefined : await SharedSelector.compile(tenant, selector);
+  return async ({ id, sides, versions }) => {
     if (id.startsWith('_design/')) return false;
-    if (matches === undefined || sides === 0) return true;
-    return versions
-      .slice(0, sides)
-      .some(({ body, rev }) => matches({ ...JSON.parse(body), _id: id, _rev: rev }));
+    if (shared === undefined || sides === 0) return true;
+    for (const { body, rev } of versions.slice(0, sides)) {
+      const members = body === '{}' ? '{' : `${body.slice(0, -1)},`;
+      if (await shared.matches(members + JSON.stringify({ _id: id, _rev: rev }).slice(1))) return true;
+    }
+    return false;
   };
 }
 

@@ -10,6 +10,7 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import { parseRevision } from '../../document/revision.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DesignIndexes, Indexes, IndexReduce, OpenIndex, ReducedGroup } from '../../services/indexes.ts';
 import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -17,7 +18,6 @@ import { requestedQueries, requestedQuery } from '../exchange/requested-queries.
 import { sendJson } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import type { Query } from '../input/query.ts';
-import { afterRow } from '../input/turns.ts';
 import { type ViewQuery, viewQuery } from '../input/view-query.ts';
 import { designViews, type View } from '../views/design-views.ts';
 
@@ -29,7 +29,7 @@ export async function queryView(exchange: Exchange, database: Database): Promise
   const [, , design = '', , name, ...rest] = segments;
   if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries'))
     throw failure('not_found', 'missing');
-  const { definitions, views } = designViews(database, design);
+  const { definitions, views } = await designViews(database, design);
   const view = views.get(name);
   if (view === undefined) throw failure('not_found', 'missing_named_view');
   const isOne = rest.length === 0;
@@ -59,7 +59,7 @@ export async function queryView(exchange: Exchange, database: Database): Promise
  */
 export async function describeViews(exchange: Exchange, database: Database): Promise<void> {
   const [, , name = ''] = exchange.segments;
-  const { definitions, language, views } = designViews(database, name);
+  const { definitions, language, views } = await designViews(database, name);
   const indexes = indexesOf(exchange);
   const names = new Set(definitions.map((one) => JSON.stringify(one)));
   const running = indexes
@@ -211,7 +211,7 @@ async function writeWithDocuments(
     if (at > 0) answer.text(',\n');
     await writeWithDocument(writing, row, wanted);
     if (answer.isFull) await answer.flush();
-    const pause = afterRow(at + 1);
+    const pause = yieldIfDue(writing.exchange.tenant);
     if (pause !== undefined) await pause;
   }
 }

@@ -7,7 +7,7 @@ import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/field-paths.ts';
 import { failure } from '../../errors.ts';
-import { compileSelector } from '../../query/selector.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { type FilterWish, filterWish } from '../../services/functions.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -32,7 +32,7 @@ export function changesFilter(
     case '_design':
       return { kind: 'design' };
     case '_selector':
-      return selectorFilter(body);
+      return selectorFilter(exchange, body);
     default:
       return functionFilter(exchange, database, { wish: filterWish(name, query.get('view')), body });
   }
@@ -74,13 +74,13 @@ function idsFilter(ids: unknown): ChangesFilter {
   return { kind: 'ids', ids: new Set(ids) };
 }
 
-function selectorFilter(body: JsonObject): ChangesFilter {
+async function selectorFilter({ tenant }: Exchange, body: JsonObject): Promise<ChangesFilter> {
   const selector = asObject(member(body, 'selector'), 'Selector error: expected a JSON object');
-  const matches = compileSelector(selector);
+  const shared = await SharedSelector.compile(tenant, selector);
   // A selector may name underscore members too, so it sees the document as clients do.
   return {
     kind: 'matcher',
-    matches: (document) => matches(JSON.parse(Buffer.from(renderDocument(document)).toString())),
+    matches: (document) => shared.matches(renderDocument(document)),
   };
 }
 

@@ -1,22 +1,19 @@
 /** Chooses the plan for a request from the indexes of its database, its bookmark and the index that it names. */
 
 import { failure, type TercetError } from '../../errors.ts';
-import {
-  type FieldIndex,
-  type IndexName,
-  isNamed,
-  missingIndexes,
-  type Plan,
-  planQuery,
-} from '../../query/mango/planner.ts';
+import { type FieldIndex, type IndexName, isNamed, type Plan } from '../../query/mango/planner.ts';
 import type { FindRequest } from './find-request.ts';
 
 /** @throws TercetError `no_usable_index`, `invalid_index`, `invalid_bookmark` */
-export function chosenPlan(database: string, request: FindRequest, indexes: readonly FieldIndex[]): Plan {
-  const { allowFallback, bookmark, wanted } = request;
+export async function chosenPlan(
+  database: string,
+  request: FindRequest,
+  indexes: readonly FieldIndex[],
+): Promise<Plan> {
+  const { allowFallback, bookmark, selector, wanted } = request;
   if (bookmark !== undefined) return continuedPlan(request, indexes);
-  const plan = planQuery(wanted, indexes);
-  if (plan === undefined) throw missingSortIndex(database, request);
+  const plan = await selector.plan(wanted, indexes);
+  if (plan === undefined) throw await missingSortIndex(database, request);
   if (allowFallback || plan.kind === 'nothing') return plan;
   if (wanted.useIndex !== undefined && !usesNamed(plan, wanted.useIndex)) {
     const reason = `${shownName(wanted.useIndex)} specified by \`use_index\` could not be found or it is not suitable.`;
@@ -29,15 +26,18 @@ export function chosenPlan(database: string, request: FindRequest, indexes: read
 }
 
 /** A further page keeps the order of the previous one, even if another index would be chosen by now. */
-function continuedPlan({ bookmark, wanted }: FindRequest, indexes: readonly FieldIndex[]): Plan {
+async function continuedPlan(
+  { bookmark, selector, wanted }: FindRequest,
+  indexes: readonly FieldIndex[],
+): Promise<Plan> {
   const row = bookmark?.row;
   if (row === undefined) {
-    const plan = planQuery(wanted, indexes);
+    const plan = await selector.plan(wanted, indexes);
     const isById = plan !== undefined && plan.kind !== 'index';
-    const again = isById ? plan : planQuery({ ...wanted, useIndex: undefined }, []);
+    const again = isById ? plan : await selector.plan({ ...wanted, useIndex: undefined }, []);
     if (again !== undefined) return again;
   } else {
-    const plan = planQuery(
+    const plan = await selector.plan(
       { ...wanted, useIndex: row },
       indexes.filter((index) => isNamed(index, row)),
     );
@@ -56,8 +56,8 @@ export function shownName({ design, name }: IndexName): string {
   return name === undefined ? design : `${design}, ${name}`;
 }
 
-function missingSortIndex(database: string, { wanted }: FindRequest): TercetError {
-  const [fields] = missingIndexes(wanted);
+async function missingSortIndex(database: string, { selector, wanted }: FindRequest): Promise<TercetError> {
+  const [fields] = await selector.missingIndexes(wanted.sort);
   const request = fields && creation(database, fields);
   const reason = 'No index exists for this sort, try indexing by the sort fields.';
   return failure('no_usable_index', request === undefined ? reason : `${reason} Create it with ${request}`);
@@ -69,6 +69,11 @@ export function creation(database: string, fields: readonly string[]): string {
 }
 
 /** The requests that would create the indexes for a query that reads all documents. */
-export function missingCreations(database: string, { wanted }: FindRequest, plan: Plan): readonly string[] {
-  return plan.kind === 'documents' ? missingIndexes(wanted).map((fields) => creation(database, fields)) : [];
+export async function missingCreations(
+  database: string,
+  { selector, wanted }: FindRequest,
+  plan: Plan,
+): Promise<readonly string[]> {
+  const missing = plan.kind === 'documents' ? await selector.missingIndexes(wanted.sort) : [];
+  return missing.map((fields) => creation(database, fields));
 }

@@ -2,15 +2,8 @@
 
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors.ts';
-import { fieldsOf } from '../../query/mango/normal-selector.ts';
-import {
-  indexableFields,
-  inOrderOfChoice,
-  isNamed,
-  missingIndexes,
-  type Plan,
-  unfitness,
-} from '../../query/mango/planner.ts';
+import { isNamed, type Plan } from '../../query/mango/planner.ts';
+import type { Analysis } from '../../selectors/selector-work.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { chosenPlan, creation } from './chosen-plan.ts';
@@ -20,13 +13,14 @@ import { indexesOf, type StoredIndex, shownDocuments, shownIndex } from './index
 export async function explain(exchange: Exchange, database: Database): Promise<void> {
   const request = await readFindRequest(exchange);
   const indexes = await indexesOf(database);
-  const plan = planOrNone(database, request, indexes);
+  const plan = await planOrNone(database, request, indexes);
   const { wanted } = request;
-  const { selector, sort, useIndex } = wanted;
+  const { sort, useIndex } = wanted;
   const fields = request.fields ?? [];
   const isServed = plan?.kind === 'index' || plan?.kind === 'union' || plan?.kind === 'nothing';
-  const missing = isServed ? [] : missingIndexes(wanted);
-  const indexable = indexableFields(selector).toSorted();
+  const missing = isServed ? [] : await request.selector.missingIndexes(sort);
+  const analysis = await request.selector.analysis(wanted, indexes);
+  const selector = await request.selector.normal();
   sendJson(exchange, 200, {
     dbname: database.name,
     index: plan === undefined ? null : shownChoice(plan, indexes),
@@ -54,14 +48,12 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
     limit: request.limit,
     skip: request.skip,
     fields,
-    index_candidates: candidates(request, plan, indexes),
+    index_candidates: candidates(request, plan, { analysis, indexes }),
     selector_hints: [
       {
         type: 'json',
-        indexable_fields: indexable,
-        unindexable_fields: fieldsOf(selector)
-          .filter((field) => !indexable.includes(field))
-          .toSorted(),
+        indexable_fields: analysis.indexable,
+        unindexable_fields: analysis.unindexable,
       },
     ],
     ...(plan && { ranges: shownRanges(plan), mrargs: viewArguments(request, plan), covering: false }),
@@ -70,13 +62,13 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
 }
 
 /** A sort without an index is not an error here: the answer names the missing index. */
-function planOrNone(
+async function planOrNone(
   database: Database,
   request: FindRequest,
   indexes: readonly StoredIndex[],
-): Plan | undefined {
+): Promise<Plan | undefined> {
   try {
-    return chosenPlan(database.name, request, indexes);
+    return await chosenPlan(database.name, request, indexes);
   } catch (error) {
     if (error instanceof TercetError && error.code === 'no_usable_index') return undefined;
     throw error;
@@ -140,22 +132,20 @@ function outerEnds(plan: Plan): readonly [low: unknown, high: unknown] {
 function candidates(
   { wanted }: FindRequest,
   plan: Plan | undefined,
-  indexes: readonly StoredIndex[],
+  { analysis, indexes }: { readonly analysis: Analysis; readonly indexes: readonly StoredIndex[] },
 ): readonly object[] {
   const chosen = plan?.kind === 'index' ? plan.index : undefined;
-  const fit = indexes.filter((index) => unfitness(wanted, index) === undefined);
-  const ranked = inOrderOfChoice(wanted.selector, fit);
+  const ranked = analysis.ranked.map(({ place, ...rank }) => ({ ...rank, index: indexes[place]! }));
   const best = ranked.find(({ index }) => index === chosen);
   const isExcluded = (index: StoredIndex) =>
     chosen !== undefined && isNamed(chosen, wanted.useIndex) && !isNamed(index, wanted.useIndex);
   const others = ranked.flatMap(({ bounded, index, used }) => {
-    const stored = indexes.find((each) => each === index);
-    if (stored === undefined || index === chosen) return [];
+    if (index === chosen) return [];
     const hasLess = best !== undefined && (used < best.used || bounded < best.bounded);
     const hasMore = best !== undefined && index.fields.length > best.index.fields.length;
     const lost = hasLess ? 'less_overlap' : hasMore ? 'too_many_fields' : 'alphabetically_comes_after';
     return [
-      { index: shownIndex(stored), usable: true, reason: isExcluded(stored) ? 'excluded_by_user' : lost },
+      { index: shownIndex(index), usable: true, reason: isExcluded(index) ? 'excluded_by_user' : lost },
     ];
   });
   const isByIdAnyway = wanted.sort.every((field) => field === '_id');
@@ -164,8 +154,8 @@ function candidates(
     usable: isByIdAnyway,
     reason: isByIdAnyway ? 'unfavored_type' : 'sort_order_mismatch',
   };
-  const unfit = indexes.flatMap((index) => {
-    const reason = unfitness(wanted, index);
+  const unfit = indexes.flatMap((index, place) => {
+    const reason = analysis.unfit[place];
     return reason === undefined ? [] : [{ index: shownIndex(index), usable: false, reason }];
   });
   const isAllDocuments = plan?.kind === 'documents';

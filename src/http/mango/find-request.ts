@@ -1,13 +1,12 @@
 /** The body of `_find` and `_explain`. Every member is checked before anything is read. */
 
 import { limits } from '../../config.ts';
-import { withPlainNumbers } from '../../document/exact-number.ts';
 import { parseFieldPath } from '../../document/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
 import { failure } from '../../errors.ts';
-import { normalSelector } from '../../query/mango/normal-selector.ts';
-import type { IndexName, Wanted } from '../../query/mango/planner.ts';
-import { compileSelector } from '../../query/selector.ts';
+import type { IndexName } from '../../query/mango/planner.ts';
+import type { Order } from '../../selectors/selector-work.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { member } from '../input/json-guard.ts';
@@ -34,8 +33,8 @@ const members = [
 ];
 
 export interface FindRequest {
-  readonly wanted: Wanted;
-  readonly matches: (document: unknown) => boolean;
+  readonly selector: SharedSelector;
+  readonly wanted: Order;
   /** Members of documents that are shown. Undefined: all. */
   readonly fields: readonly string[] | undefined;
   readonly limit: number;
@@ -68,9 +67,8 @@ export async function readFindRequest(exchange: Exchange): Promise<FindRequest> 
   const sort = sortSpec(member(body, 'sort') ?? []);
   const bookmarkText = member(body, 'bookmark') ?? 'nil';
   return {
-    matches: compileSelector(selector),
+    selector: await SharedSelector.compile(exchange.tenant, selector),
     wanted: {
-      selector: normalSelector(withPlainNumbers(selector) as JsonObject),
       sort: sort.fields,
       descending: sort.descending,
       useIndex: indexName(member(body, 'use_index')),

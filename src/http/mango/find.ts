@@ -19,12 +19,11 @@ import { indexesOf } from './index-documents.ts';
 const readForEachMax = 10;
 /** Proxies refuse answers with long headers. */
 const headerLengthMax = 1_000;
-const decoder = new TextDecoder();
 
 export async function find(exchange: Exchange, database: Database): Promise<void> {
   const request = await readFindRequest(exchange);
-  const plan = chosenPlan(database.name, request, await indexesOf(database));
-  const missing = missingCreations(database.name, request, plan);
+  const plan = await chosenPlan(database.name, request, await indexesOf(database));
+  const missing = await missingCreations(database.name, request, plan);
   const answer = startStream(exchange, { headers: missingHeaders(missing) });
   if (answer === undefined) return;
   const counts: FindCounts = { keys: 0, documents: 0, quorumDocuments: 0 };
@@ -73,14 +72,14 @@ async function writeDocuments(
   plan: Plan,
 ): Promise<{ readonly results: number; readonly last: Bookmark | undefined }> {
   const { database, exchange, request, skipping } = finding;
-  const { fields, limit, matches } = request;
+  const { fields, limit, selector } = request;
   const paths = fields?.map(parseFieldPath);
   let results = 0;
   let last: Bookmark | undefined;
   if (limit === 0) return { results, last };
   for await (const { bookmark, document } of findDocuments(finding, plan)) {
     const rendered = renderForReader(exchange, database, document);
-    if (!matches(JSON.parse(decoder.decode(rendered)))) continue;
+    if (!(await selector.matches(rendered))) continue;
     if (skipping.left > 0) {
       skipping.left -= 1;
       continue;

@@ -6,13 +6,13 @@
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { failure } from '../../errors.ts';
-import { type DecidedByKey, decidedByKey } from '../../query/mango/covering.ts';
+import { documentOfKey } from '../../query/mango/covering.ts';
 import type { Interval, Intervals } from '../../query/mango/intervals.ts';
 import type { KeyRange } from '../../query/mango/key-ranges.ts';
 import type { FieldIndex, IndexScan, Plan } from '../../query/mango/planner.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { OpenIndex } from '../../services/indexes.ts';
 import { ClientGone, type Exchange } from '../exchange/exchange.ts';
-import { afterRow } from '../input/turns.ts';
 import type { Bookmark } from './bookmark.ts';
 import type { FindRequest } from './find-request.ts';
 import { definitionOf, designIndexes } from './index-documents.ts';
@@ -48,11 +48,9 @@ export interface Finding {
 
 export async function* findDocuments(finding: Finding, plan: Plan): AsyncGenerator<FoundDocument> {
   const { exchange } = finding;
-  let rows = 0;
   for await (const found of candidates(finding, plan)) {
     if (found !== undefined) yield found;
-    rows += 1;
-    const pause = afterRow(rows);
+    const pause = yieldIfDue(exchange.tenant);
     if (pause !== undefined) await pause;
     if (exchange.response.destroyed) throw new ClientGone();
   }
@@ -80,7 +78,7 @@ async function* byId(finding: Finding, ids: Intervals): AsyncGenerator<FoundDocu
   const { counts, database, request } = finding;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
-  const isSkipped = skippedByKey(finding, []);
+  const isSkipped = await skippedByKey(finding, []);
   for (const interval of descending ? ids.toReversed() : ids) {
     const range = idRange(interval);
     if (range === undefined) continue;
@@ -99,7 +97,7 @@ async function* byId(finding: Finding, ids: Intervals): AsyncGenerator<FoundDocu
       for (const { document, id } of rows) {
         const isWanted = document !== undefined && !id.startsWith('_design/') && isBehind(id);
         if (isWanted) counts.keys += 1;
-        yield isWanted && !isSkipped(id, []) ? await found(finding, document, { id }) : undefined;
+        yield isWanted && !(await isSkipped(id, [])) ? await found(finding, document, { id }) : undefined;
       }
     }
   }
@@ -136,19 +134,21 @@ async function* throughIndex(
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
   const opened = await openIndex(finding, index);
   const first = Math.min(request.skip + request.limit, rowsAtOnceMax);
-  const isSkipped = skippedByKey(finding, index.fields);
+  const isSkipped = await skippedByKey(finding, index.fields);
   for await (const { id, key } of rowsOf(opened, { ranges, descending: wanted.descending, after, first })) {
     counts.keys += 1;
-    yield isSkipped(id, key) ? undefined : await foundById(finding, id, { id, row: { design, name, key } });
+    yield (await isSkipped(id, key))
+      ? undefined
+      : await foundById(finding, id, { id, row: { design, name, key } });
   }
 }
 
 /** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
-function skippedByKey({ request, skipping }: Finding, fields: readonly string[]): DecidedByKey {
-  const matches = decidedByKey(fields, request.wanted.selector, request.matches);
-  return (id, key) => {
-    if (skipping.left === 0 || matches === undefined) return false;
-    if (matches(id, key)) skipping.left -= 1;
+async function skippedByKey({ request: { selector }, skipping }: Finding, fields: readonly string[]) {
+  const covering = skipping.left === 0 ? undefined : await selector.covering(fields);
+  return async (id: string, key: readonly unknown[]): Promise<boolean> => {
+    if (skipping.left === 0 || covering === undefined) return false;
+    if (await selector.matches(JSON.stringify(documentOfKey(covering, id, key)))) skipping.left -= 1;
     return true;
   };
 }

@@ -14,9 +14,9 @@ import { parseFieldPath } from '../../document/field-paths.ts';
 import { definedOrder } from '../../document/index-definition.ts';
 import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
 import { TercetError } from '../../errors.ts';
-import { normalSelector } from '../../query/mango/normal-selector.ts';
 import type { FieldIndex } from '../../query/mango/planner.ts';
-import { compileSelector } from '../../query/selector.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import type { DesignIndexes, IndexDefinition } from '../../services/indexes.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { type SortSpec, sortSpec } from './request-members.ts';
@@ -53,7 +53,10 @@ export async function indexesOf(database: Database): Promise<readonly StoredInde
   for await (const rows of database.allDocuments(range)) {
     for (const { id, revision } of rows) {
       const design = before?.designs.get(id);
-      now.set(id, design?.revision === revision ? design : knownDesign(revision, readIndexes(database, id)));
+      now.set(
+        id,
+        design?.revision === revision ? design : knownDesign(revision, await readIndexes(database, id)),
+      );
     }
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
@@ -70,21 +73,27 @@ function knownDesign(revision: string, indexes: readonly StoredIndex[]): KnownDe
   return { revision, indexes, definitions: indexes.map(definitionOf) };
 }
 
-function readIndexes(database: Database, design: string): readonly StoredIndex[] {
+async function readIndexes(database: Database, design: string): Promise<readonly StoredIndex[]> {
   const outcome = database.read(design);
   if (outcome.kind !== 'found') return [];
   const body = asObject(withPlainNumbers(JSON.parse(Buffer.from(outcome.document.body).toString())));
   const views = member(body, 'views');
   if (member(body, 'language') !== indexLanguage || !isJsonObject(views)) return [];
-  const names = Object.keys(views).sort();
-  return names.flatMap((name) => indexOfView({ design, name }, views[name]) ?? []);
+  const indexes: StoredIndex[] = [];
+  for (const name of Object.keys(views).sort()) {
+    const index = await indexOfView(database, { design, name }, views[name]);
+    if (index !== undefined) indexes.push(index);
+  }
+  return indexes;
 }
 
 /** Undefined for a view that is no valid index: replicated design documents are not checked. */
-export function indexOfView(
+export async function indexOfView(
+  database: Database,
   { design, name }: { readonly design: string; readonly name: string },
   view: unknown,
-): StoredIndex | undefined {
+): Promise<StoredIndex | undefined> {
+  await yieldIfDue(`database:${database.name}`);
   const map = isJsonObject(view) ? member(view, 'map') : undefined;
   const mapped = isJsonObject(map) ? member(map, 'fields') : undefined;
   if (!isJsonObject(view) || !isJsonObject(map) || !isJsonObject(mapped)) return undefined;
@@ -93,18 +102,19 @@ export function indexOfView(
     const { descending, fields } = sortSpec(order.map((field) => ({ [field]: mapped[field] })));
     if (fields.length === 0) return undefined;
     for (const field of fields) parseFieldPath(field);
-    const filter = filterOf(member(map, 'partial_filter_selector')) ?? filterOf(member(map, 'selector'));
+    const filter =
+      (await filterOf(database, member(map, 'partial_filter_selector'))) ??
+      (await filterOf(database, member(map, 'selector')));
     return { design, name, fields, descending, filter };
   } catch (error) {
-    if (error instanceof TercetError) return undefined;
+    if (error instanceof TercetError && error.code !== 'too_many_requests') return undefined;
     throw error;
   }
 }
 
-function filterOf(selector: unknown): JsonObject | undefined {
+async function filterOf({ name }: Database, selector: unknown): Promise<JsonObject | undefined> {
   if (!isJsonObject(selector) || Object.keys(selector).length === 0) return undefined;
-  compileSelector(selector);
-  return normalSelector(selector);
+  return (await SharedSelector.compile(`database:${name}`, selector)).normal();
 }
 
 /** The part of an index that decides its rows. */

@@ -11,7 +11,7 @@ import { readJsonText } from '../../document/json-text.ts';
 import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { normalSelector } from '../../query/mango/normal-selector.ts';
-import { compileSelector } from '../../query/selector.ts';
+import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import { admit, documentEdit, parseIncoming, writtenRevision } from '../documents/document-input.ts';
 import { readJsonObject } from '../exchange/body.ts';
@@ -57,7 +57,7 @@ async function createIndex(exchange: Exchange, database: Database): Promise<void
   if (type === 'text' || type === 'nouveau')
     throw failure('not_implemented', `Indexes of type "${type}" are not offered by this node yet.`);
   if (type !== 'json') throw failure('invalid_index', `Invalid type for index: ${type}`);
-  const wish = indexWish(definition);
+  const wish = await indexWish(exchange, definition);
   if (member(body, 'partitioned') === true)
     throw failure('bad_request', 'Databases have no partitions on this node.');
   numberMember(body, 'w', { byDefault: 2, min: 1 });
@@ -73,7 +73,7 @@ async function createIndex(exchange: Exchange, database: Database): Promise<void
 }
 
 /** @throws TercetError `invalid_index`, `invalid_sort_json`, … */
-function indexWish(index: unknown): IndexWish {
+async function indexWish({ tenant }: Exchange, index: unknown): Promise<IndexWish> {
   if (!isJsonObject(index))
     throw failure('invalid_index', `JSON indexes must be an object, not: ${shown(index)}`);
   const spec = sortSpec(required(index, 'fields'));
@@ -87,7 +87,8 @@ function indexWish(index: unknown): IndexWish {
   if (!isJsonObject(filter)) {
     throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${shown(filter)}`);
   }
-  compileSelector(filter);
+  await (await SharedSelector.compile(tenant, filter)).normal();
+  // The stored filter keeps long numbers as they were written.
   return { definition: index, spec, filter: normalSelector(filter) };
 }
 

@@ -14,27 +14,34 @@ export interface View {
 }
 
 export interface DesignViews {
-  readonly revision: string;
   readonly language: string;
   readonly views: ReadonlyMap<string, View>;
   /** In the order of the views. */
   readonly definitions: DesignIndexes;
 }
 
+interface KnownDesign {
+  readonly revision: string;
+  readonly views: Promise<DesignViews>;
+}
+
 const designsMax = 100;
-const known = new WeakMap<Database, Map<string, DesignViews>>();
+const known = new WeakMap<Database, Map<string, KnownDesign>>();
 
 /** @throws TercetError `not_found` */
-export function designViews(database: Database, name: string): DesignViews {
+export async function designViews(database: Database, name: string): Promise<DesignViews> {
   const outcome = database.read(`_design/${name}`);
   if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
-  const designs = known.get(database) ?? new Map<string, DesignViews>();
+  const designs = known.get(database) ?? new Map<string, KnownDesign>();
   const before = designs.get(name);
-  if (before?.revision === outcome.document.revision) return before;
-  const design = readViews(outcome.document);
+  if (before?.revision === outcome.document.revision) return before.views;
+  const views = readViews(database, outcome.document);
   if (designs.size === designsMax) designs.clear();
-  known.set(database, designs.set(name, design));
-  return design;
+  known.set(database, designs.set(name, { revision: outcome.document.revision, views }));
+  return views.catch((error: unknown) => {
+    designs.delete(name);
+    throw error;
+  });
 }
 
 /** Indexes that the design documents of a database define, for views and for queries. */
@@ -43,12 +50,12 @@ export async function definitionsInUse(database: Database): Promise<readonly Ind
   const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
   for await (const rows of database.allDocuments(range)) {
     for (const { document } of rows)
-      if (document !== undefined) found.push(...readViews(document).definitions);
+      if (document !== undefined) found.push(...(await readViews(database, document)).definitions);
   }
   return found;
 }
 
-function readViews({ body, id, revision }: DocumentRevision): DesignViews {
+async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignViews> {
   const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
   const language = typeof design.language === 'string' ? design.language : 'javascript';
   const written = objectIn(design, 'views');
@@ -58,7 +65,8 @@ function readViews({ body, id, revision }: DocumentRevision): DesignViews {
   for (const name of Object.keys(written)) {
     const view = objectIn(written, name);
     const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
-    const index = language === indexLanguage ? indexOfView({ design: id, name }, view) : undefined;
+    const index =
+      language === indexLanguage ? await indexOfView(database, { design: id, name }, view) : undefined;
     if (index !== undefined) views.set(name, { definition: definitionOf(index), reduce });
     else if (name !== 'lib' && typeof view.map === 'string')
       views.set(name, {
@@ -66,7 +74,7 @@ function readViews({ body, id, revision }: DocumentRevision): DesignViews {
         reduce,
       });
   }
-  return { revision, language, views, definitions: [...views.values()].map(({ definition }) => definition) };
+  return { language, views, definitions: [...views.values()].map(({ definition }) => definition) };
 }
 
 function optionsOf({ design, view }: { readonly design: JsonObject; readonly view: JsonObject }) {

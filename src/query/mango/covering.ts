@@ -8,27 +8,27 @@ import { documentWith, parseFieldPath } from '../../document/field-paths.ts';
 import type { JsonObject } from '../../document/json-values.ts';
 import { fieldsOf } from './normal-selector.ts';
 
-export type DecidedByKey = (id: string, key: readonly unknown[]) => boolean;
+/** The fields that a selector reads, each with its place in the keys of an index. */
+export type Covering = readonly { readonly path: readonly string[]; readonly place: number }[];
 
 /**
  * @param fields the fields of the index, in the order of its keys; none for the list of all documents
  * @param selector in the form that normalSelector returns
  * @returns undefined when the selector reads other fields, too
  */
-export function decidedByKey(
-  fields: readonly string[],
-  selector: JsonObject,
-  matches: (document: unknown) => boolean,
-): DecidedByKey | undefined {
+export function coveringOf(fields: readonly string[], selector: JsonObject): Covering | undefined {
   const read = fieldsOf(selector).filter((field) => field !== '_id');
-  const places = read.map((field) => fields.indexOf(field));
-  const paths = read.map(parseFieldPath);
-  const isInside = paths.some((path) =>
-    paths.some((other) => other.length > path.length && path.every((part, at) => other[at] === part)),
+  if (!read.every((field) => fields.includes(field))) return undefined;
+  const covering = read.map((field) => ({ path: parseFieldPath(field), place: fields.indexOf(field) }));
+  const isInside = covering.some(({ path }) =>
+    covering.some(
+      ({ path: other }) => other.length > path.length && path.every((part, at) => other[at] === part),
+    ),
   );
-  if (places.includes(-1) || isInside) return undefined;
-  return (id, key) => {
-    const members = paths.map((path, at) => [path, key[places[at]!]] as const);
-    return matches(documentWith([[['_id'], id], ...members]));
-  };
+  return isInside ? undefined : covering;
+}
+
+/** A document that the selector treats like the one that has this key. */
+export function documentOfKey(covering: Covering, id: string, key: readonly unknown[]): JsonObject {
+  return documentWith([[['_id'], id], ...covering.map(({ path, place }) => [path, key[place]] as const)]);
 }

@@ -1,0 +1,134 @@
+/**
+ * Shares one thread among tenants. A thread answers in order and cannot be interrupted, so this queue decides when a question is sent.
+ *
+ * 1. A tenant has one question in the thread, or a few that are known to be short. Its other questions wait here, in order.
+ * 2. A tenant whose question took long counts as slow for a while. All slow tenants together have one long question in the thread,
+ *    and take turns.
+ * 3. After a long question the other tenants may use the thread for the same time. A request asks several questions in a row, so the
+ *    slow tenants go on earlier only if the thread has been idle for a moment.
+ */
+
+import { performance } from 'node:perf_hooks';
+import { limits } from '../config.ts';
+import { failure } from '../errors.ts';
+
+const longMs = 100;
+/** A tenant is slow for so many times the duration of its question. */
+const slowFactor = 10;
+const idleMs = 50;
+const shortOnesMax = 16;
+/** Each waiting question counts as this much at least. */
+const questionBytes = 4_000;
+
+interface Wish {
+  /** The question runs no code and no selector of a user. */
+  readonly isShort?: boolean;
+  /** The memory that the question holds while it waits. */
+  readonly bytes?: number;
+}
+
+interface Account {
+  readonly tenant: string;
+  readonly waiting: Set<{ readonly isShort: boolean; readonly start: (isSlow: boolean) => void }>;
+  bytes: number;
+  running: number;
+}
+
+export class ThreadQueue {
+  readonly #accounts = new Map<string, Account>();
+  /** By tenant: the time until which it is slow. */
+  readonly #slowUntil = new Map<string, number>();
+  /** Slow tenants that are ready for their turn, in order. */
+  readonly #slowLine = new Set<Account>();
+  #isSlowRunning = false;
+  #othersRunning = 0;
+  #othersAnsweredAt = Number.NEGATIVE_INFINITY;
+  /** The end of the time that invariant 3 gives the others. */
+  #othersUntil = 0;
+  #answeredAt = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  /** Calls `ask` in the tenant's turn. @throws TercetError `too_many_requests` */
+  async run<Answer>(tenant: string, ask: () => Promise<Answer>, wish: Wish = {}): Promise<Answer> {
+    const { isShort = false } = wish;
+    const bytes = Math.max(wish.bytes ?? 0, questionBytes);
+    const account = this.#accounts.get(tenant) ?? { tenant, waiting: new Set(), bytes: 0, running: 0 };
+    if (account.bytes >= limits.threadQueueBytesMax) {
+      const reason = `More than ${limits.threadQueueBytesMax} bytes of work wait for a thread (threadQueueBytesMax).`;
+      throw failure('too_many_requests', reason, { limit: 'threadQueueBytesMax' });
+    }
+    this.#accounts.set(tenant, account);
+    account.bytes += bytes;
+    const isSlow = await new Promise<boolean>((start) => {
+      account.waiting.add({ isShort, start });
+      this.#advance(account);
+    });
+    const sentAt = performance.now();
+    try {
+      return await ask();
+    } finally {
+      account.bytes -= bytes;
+      this.#answered(account, { isShort, isSlow, sentAt });
+    }
+  }
+
+  #answered(
+    account: Account,
+    {
+      isShort,
+      isSlow,
+      sentAt,
+    }: { readonly isShort: boolean; readonly isSlow: boolean; readonly sentAt: number },
+  ): void {
+    const now = performance.now();
+    // The thread began this question when it had answered the previous one.
+    const tookMs = now - Math.max(sentAt, this.#answeredAt);
+    this.#answeredAt = now;
+    account.running -= 1;
+    if (isSlow) this.#isSlowRunning = false;
+    else this.#othersRunning -= 1;
+    if (!isShort && tookMs > longMs) {
+      for (const [tenant, until] of this.#slowUntil) if (until < now) this.#slowUntil.delete(tenant);
+      this.#slowUntil.set(account.tenant, now + tookMs * slowFactor);
+      this.#othersUntil = now + tookMs;
+    } else if (!isSlow) this.#othersAnsweredAt = now;
+    if (account.bytes === 0) this.#accounts.delete(account.tenant);
+    this.#advance(account);
+  }
+
+  #advance(account: Account): void {
+    for (const { isShort } of account.waiting) {
+      if (account.running >= (isShort ? shortOnesMax : 1)) break;
+      const isSlow = !isShort && (this.#slowUntil.get(account.tenant) ?? 0) > performance.now();
+      if (isSlow || this.#slowLine.has(account)) {
+        this.#slowLine.add(account);
+        break;
+      }
+      this.#othersRunning += 1;
+      startNext(account, false);
+    }
+    this.#advanceSlowLine();
+  }
+
+  #advanceSlowLine(): void {
+    clearTimeout(this.#timer);
+    const [account] = this.#slowLine;
+    if (account === undefined || this.#isSlowRunning) return;
+    const idleAt = this.#othersRunning > 0 ? Number.POSITIVE_INFINITY : this.#othersAnsweredAt + idleMs;
+    const waitMs = Math.min(idleAt, this.#othersUntil) - performance.now();
+    if (waitMs > 0) {
+      this.#timer = setTimeout(() => this.#advanceSlowLine(), waitMs);
+      return;
+    }
+    this.#slowLine.delete(account);
+    this.#isSlowRunning = true;
+    startNext(account, true);
+  }
+}
+
+function startNext(account: Account, isSlow: boolean): void {
+  const [next] = account.waiting;
+  account.waiting.delete(next!);
+  account.running += 1;
+  next!.start(isSlow);
+}
