@@ -65,6 +65,10 @@ export const limits = {
   revisionsLimitMax: 1_000_000,
   /** A write takes time for each revision of its document. A much longer history would hold up a leader until it is deposed. */
   clusterRevisionsMax: 50_000,
+  /** The revisions in all branches of one document, unless a server admin writes it. */
+  documentRevisionsMax: 25_000,
+  /** The attachments of one document, unless a server admin writes it. */
+  documentAttachmentsMax: 2_000,
   changesHeartbeatMsDefault: 60_000,
   changesTimeoutMsDefault: 60_000,
 } as const;

@@ -28,12 +28,14 @@ import {
   settleAttachments,
 } from './edited-revision.ts';
 import { buriedHead } from './forgetting.ts';
+import { refusalOfAttachments, refusalOfGraph } from './growth.ts';
 import type { DocumentEdit, EditOutcome, KeptAttachment, ReplicatedRevision } from './model.ts';
 import { forgetBodies, placeWinner, settle } from './placing.ts';
 import type { QuarantinedRevision } from './quarantine.ts';
 import type { BodyRecord, Head } from './records.ts';
 import { settleSiblings, settlingTogether } from './siblings.ts';
 import type { Turn } from './turn.ts';
+import { costOf } from './turn-cost.ts';
 import { unjudged } from './unjudged.ts';
 
 export interface ApplySettings extends EditSettings {
@@ -53,8 +55,13 @@ export function resolveEdit(
   edit: DocumentEdit,
   settings: ApplySettings,
 ): EditOutcome | OrderlyEdit {
+  turn.spend(costOf.document + edit.attachments.length * costOf.attachment);
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
   const head = turn.head(edit.id) ?? buriedHead(turn, edit.id);
+  const tooMany = refusalOfAttachments(edit, head);
+  if (tooMany !== undefined) return failed(edit.id, tooMany);
+  // Looking for a repetition, and for the sides of a conflict, takes a pass over the graph even if nothing is written.
+  if (edit.idempotencyKey !== undefined || edit.sides !== undefined) spendPass(turn, head);
   const repeated = head && repeatedEdit(turn, head, edit, settings);
   if (repeated !== undefined) return repeated;
   const base = baseOf(head, edit);
@@ -77,6 +84,13 @@ export function applyEdit(turn: Turn, edit: DocumentEdit, settings: ApplySetting
   });
   // Another replica has made the same revision in the meantime, so the base is no longer a leaf.
   if (grown.outcome === 'known') return failed(edit.id, failure('conflict'));
+  // The full document can always be deleted. That adds one revision for each live leaf at most.
+  const endsLeaf = edit.deleted && head !== undefined && nodeOf(head.graph, parents[0]!)?.deleted === false;
+  const tooLong = endsLeaf ? undefined : refusalOfGraph(edit, head, grown.graph, settings);
+  if (tooLong !== undefined) {
+    spendPass(turn, head);
+    return failed(edit.id, tooLong);
+  }
   const stamp = turn.newStamp(edit);
   const record = { attachments: stubs, body, stamp };
   settle(turn, edit.id, head, grown.graph, { revision, record }, settings);
@@ -87,10 +101,10 @@ export function applyEdit(turn: Turn, edit: DocumentEdit, settings: ApplySetting
 /** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were settled. */
 export function applyEdits(
   turn: Turn,
-  edits: readonly DocumentEdit[],
+  edits: Iterable<DocumentEdit>,
   settings: ApplySettings,
 ): EditOutcome[] {
-  return edits.map((edit) => applyEdit(turn, edit, settings));
+  return Array.from(edits, (edit) => applyEdit(turn, edit, settings));
 }
 
 /** Joins a revision that was made elsewhere. A known revision changes nothing, but new facts about it are recorded. */
@@ -100,6 +114,7 @@ export function applyReplicated(
   settings: ApplySettings,
 ): EditOutcome {
   const { id, revision } = arrival;
+  turn.spend(costOfArrival(arrival));
   if (isLocal(id)) return failed(id, localIsNoDocument());
   if (!hasSoundExtras(arrival)) return failed(id, failure('bad_request', 'Malformed parents or stamp.'));
   if (arrival.stamp !== undefined) turn.seeStamp(arrival.stamp);
@@ -112,27 +127,39 @@ export function applyReplicated(
     if (turn.isDamaged(id) && !restoreBody(turn, head, arrival)) {
       return failed(id, failure('missing_stub', 'The content of an attachment is not here.'));
     }
-    completeKnown(turn, head, arrival, settings);
-    return written;
+    const tooLong = completeKnown(turn, head, arrival, settings);
+    return tooLong === undefined ? written : failed(id, tooLong);
   }
+  const tooMany = refusalOfAttachments(arrival, head);
+  if (tooMany !== undefined) return failed(id, tooMany);
   if (!turn.isJudged(arrival)) return unjudged(id);
   const isBuried = head !== undefined && turn.head(id) === undefined;
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
   // need them.
   if (isBuried && hasDerivedForm(revision)) return written;
-  const attachments = settleAttachments(turn, arrival.attachments, generationOf(revision), (stub) =>
-    head === undefined ? undefined : ancestorsAttachment(turn, head, arrival, stub),
-  );
+  const find = ancestorsAttachments(turn, head, arrival);
+  const attachments = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
   if (attachments.kind === 'missing') return failed(id, missingStub(attachments.stub));
   const stamp = arrival.stamp ?? arrivalStamp(turn, arrival);
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
   if (isBuried && judgeArrival(arrival, leavesOf(head)) === 'quarantine') {
     return failed(id, quarantine(turn, { ...arrival, ...record }));
   }
-  join(turn, head, arrival, record, settings);
+  const tooLong = join(turn, head, arrival, record, settings);
+  if (tooLong !== undefined) return failed(id, tooLong);
   if (isBuried) leaveQuarantine(turn, arrival);
   settleSiblings(turn, id, settings);
   return written;
+}
+
+function costOfArrival({ attachments, parents = [], path }: ReplicatedRevision): number {
+  const revisions = path.ids.length + parents.length;
+  return costOf.document + attachments.length * costOf.attachment + revisions * costOf.revision;
+}
+
+/** Counts a pass over a graph that may leave it unchanged. */
+function spendPass(turn: Turn, head: Head | undefined): void {
+  turn.spend((head?.graph.nodes.length ?? 0) * costOf.passedRevision);
 }
 
 /**
@@ -148,11 +175,11 @@ function arrivalStamp(turn: Turn, { from }: ReplicatedRevision): Stamp | undefin
 /** Joins revisions that arrived together, in their order. Siblings are settled after all of them are joined. */
 export function applyTogether(
   turn: Turn,
-  arrivals: readonly ReplicatedRevision[],
+  arrivals: Iterable<ReplicatedRevision>,
   settings: ApplySettings,
 ): EditOutcome[] {
   return settlingTogether(turn, settings, () =>
-    arrivals.map((arrival) => applyReplicated(turn, arrival, settings)),
+    Array.from(arrivals, (arrival) => applyReplicated(turn, arrival, settings)),
   );
 }
 
@@ -237,18 +264,22 @@ function hasSeenAllSides(head: Head | undefined, { sides }: DocumentEdit): boole
   return live.length === seen.size && live.every((leaf) => seen.has(leaf.revision));
 }
 
+/** Returns the refusal when the arrival's author may not make the graph so large. */
 function join(
   turn: Turn,
   head: Head | undefined,
-  arrival: Pick<ReplicatedRevision, 'id' | 'revision' | 'path' | 'deleted' | 'parents'>,
+  arrival: Pick<ReplicatedRevision, 'id' | 'revision' | 'path' | 'deleted' | 'parents' | 'author'>,
   record: BodyRecord,
   settings: ApplySettings,
-): void {
+): TercetError | undefined {
   const { deleted, id, path, revision } = arrival;
   const before = head?.graph ?? emptyGraph;
   const grown = addPath(before, path, { deleted, stored: true }, settings.digest).graph;
   const graph = grown === before ? grown : withParents(grown, arrival);
-  settle(turn, id, head, graph, { revision, record }, settings);
+  const tooLong = refusalOfGraph(arrival, head, graph, settings);
+  if (tooLong === undefined) settle(turn, id, head, graph, { revision, record }, settings);
+  else spendPass(turn, head);
+  return tooLong;
 }
 
 /** Adds all parents of a merge, because a path names only the tree parent. */
@@ -282,21 +313,43 @@ function restoreBody(turn: Turn, head: Head, arrival: ReplicatedRevision): boole
 }
 
 /** Records new facts about a known revision: unknown parents of a merge, the way back of a merged branch, or an earlier stamp. */
-function completeKnown(turn: Turn, head: Head, arrival: ReplicatedRevision, { digest }: ApplySettings): void {
-  const { id, path, revision, stamp } = arrival;
+function completeKnown(
+  turn: Turn,
+  head: Head,
+  arrival: ReplicatedRevision,
+  { digest }: ApplySettings,
+): TercetError | undefined {
+  const { path, revision } = arrival;
   // A grave stores neither parents nor stamps.
-  if (head.sequence === 0) return;
+  if (head.sequence === 0) return undefined;
   const known = nodeOf(head.graph, revision);
   const isEnd = known?.deleted === true && hasDerivedForm(revision);
+  if (isEnd) spendPass(turn, head);
   const grown = isEnd ? addPath(head.graph, path, known, digest).graph : head.graph;
   const graph = withParents(grown, arrival);
-  if (graph !== head.graph) placeWinner(turn, head, graph, undefined);
-  const now = graph === head.graph ? head : turn.head(id);
-  const record = now && recordOf(turn, now, revision);
-  if (stamp === undefined || now === undefined || record === undefined) return;
+  if (graph !== head.graph) {
+    // This graph is stored without stemming.
+    const tooLong = refusalOfGraph(arrival, head, graph, { revisionsLimit: Number.POSITIVE_INFINITY });
+    if (tooLong !== undefined) {
+      spendPass(turn, head);
+      return tooLong;
+    }
+    placeWinner(turn, head, graph, undefined);
+  }
+  keepEarlierStamp(turn, graph === head.graph ? head : turn.head(head.id), arrival);
+  return undefined;
+}
+
+function keepEarlierStamp(
+  turn: Turn,
+  head: Head | undefined,
+  { id, revision, stamp }: ReplicatedRevision,
+): void {
+  const record = head && recordOf(turn, head, revision);
+  if (stamp === undefined || head === undefined || record === undefined) return;
   const merged = mergedStamp(record.stamp, stamp);
   if (merged === record.stamp) return;
-  if (revision === now.winner) turn.keepSequence(id, { ...now, stamp: merged });
+  if (revision === head.winner) turn.keepSequence(id, { ...head, stamp: merged });
   else turn.setBody(id, revision, { ...record, stamp: merged });
 }
 
@@ -339,24 +392,45 @@ function leavesOf({ graph }: Head): readonly Revision[] {
 }
 
 /**
- * Finds the attachment for a stub of a replicated revision: one that an ancestor stored here already has. For text,
+ * Finds the attachments for the stubs of a replicated revision: those that an ancestor stored here already has. For text,
  * CouchDB's digest covers the compressed bytes, so an attachment that was written in the same generation counts as well.
  */
-export function ancestorsAttachment(
+export function ancestorsAttachments(
   turn: Turn,
-  head: Head,
+  head: Head | undefined,
   { path }: ReplicatedRevision,
-  { name, digest, revpos }: KeptAttachment,
-): AttachmentStub | undefined {
-  const ancestors = path.ids.map((id, index) => `${path.start - index}-${id}` as Revision);
-  const known = ancestors.filter((revision) => nodeOf(head.graph, revision)?.stored === true);
-  for (const revision of [...known, head.winner]) {
-    const stub = recordOf(turn, head, revision)?.attachments.find((candidate) => candidate.name === name);
-    if (stub === undefined) continue;
-    if (digest === undefined || stub.digest === digest) return stub;
-    if (stub.revpos === revpos && ancestors.includes(revision)) return stub;
+): (stub: KeptAttachment) => AttachmentStub | undefined {
+  if (head === undefined) return () => undefined;
+  // Each ancestor is read once for all stubs, and only when a stub needs it.
+  const unread = storedAncestors(head, path);
+  const read = new Map<string, { readonly stub: AttachmentStub; readonly isOfAncestor: boolean }[]>();
+  return ({ digest, name, revpos }) => {
+    for (let tried = 0; ; ) {
+      const candidates = read.get(name) ?? [];
+      for (; tried < candidates.length; tried++) {
+        const { isOfAncestor, stub } = candidates[tried]!;
+        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor))
+          return stub;
+      }
+      const next = unread.next();
+      if (next.done === true) return undefined;
+      const { isOfAncestor, revision } = next.value;
+      for (const stub of recordOf(turn, head, revision)?.attachments ?? []) {
+        const named = read.get(stub.name) ?? [];
+        named.push({ stub, isOfAncestor });
+        read.set(stub.name, named);
+      }
+    }
+  };
+}
+
+/** The revisions of a path that have their bodies here, newest first, and then the winner. */
+function* storedAncestors({ graph, winner }: Head, { ids, start }: ReplicatedRevision['path']) {
+  for (const [back, id] of ids.entries()) {
+    const revision = `${start - back}-${id}` as Revision;
+    if (nodeOf(graph, revision)?.stored === true) yield { revision, isOfAncestor: true };
   }
-  return undefined;
+  yield { revision: winner, isOfAncestor: false };
 }
 
 /** Local documents have no revision graph and are never replicated; see local-documents.ts. */

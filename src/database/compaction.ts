@@ -23,6 +23,7 @@ import type { ReadContext } from './reads.ts';
 import { type BodyRecord, decodeBody, decodeHeadBody, decodeNodeCount } from './records.ts';
 import type { DatabaseSettings } from './settings.ts';
 import type { Counters } from './turn.ts';
+import { inTurns, whileRoom } from './turn-cost.ts';
 import type { Writer } from './writer.ts';
 
 const DOCUMENTS_PER_TURN = 200;
@@ -100,10 +101,12 @@ async function shortenHistories(context: CompactionContext): Promise<void> {
 
 async function compactDocuments(context: CompactionContext, ids: ReadonlySet<string>): Promise<void> {
   if (ids.size === 0 || context.stopped()) return;
-  await context.writer.submit((turn) => {
-    const revisionsLimit = context.isLogged === true ? undefined : context.settings().revisionsLimit;
-    for (const id of ids) applyCompaction(turn, id, revisionsLimit);
-  });
+  await inTurns([...ids], (rest) =>
+    context.writer.submit((turn) => {
+      const revisionsLimit = context.isLogged === true ? undefined : context.settings().revisionsLimit;
+      return Array.from(whileRoom(turn, rest), (id) => applyCompaction(turn, id, revisionsLimit));
+    }),
+  );
 }
 
 /**

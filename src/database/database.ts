@@ -130,6 +130,7 @@ export class Database {
     const preview = <Result>(work: (turn: Turn) => Result) => this.preview(work);
     this.#validation = new Validation(context, { preview, security: () => this.security() }, designs);
     this.#writer = new Writer({
+      tenant: () => `database:${this.name}`,
       begin: () => this.#begin(),
       commit: (result, options) => this.#commit(result, options),
     });

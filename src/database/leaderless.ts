@@ -20,6 +20,7 @@ import { decodeQuarantined, listQuarantine, type QuarantinedRevision } from './q
 import type { DocumentContext } from './reads.ts';
 import { type TombstoneQuery, type Tombstones, tombstonesIn } from './tombstones.ts';
 import type { Turn } from './turn.ts';
+import { inTurns, whileRoom } from './turn-cost.ts';
 
 export interface LeaderlessOptions {
   /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
@@ -176,7 +177,9 @@ export class LeaderlessPart {
     const results: Result[] = [];
     for (let at = 0; at < items.length; at += documentsPerTask) {
       const part = items.slice(at, at + documentsPerTask);
-      results.push(...(await this.#host.submit((turn) => part.map((item) => work(turn, item)))));
+      const takeSome = (rest: readonly Item[]) =>
+        this.#host.submit((turn) => Array.from(whileRoom(turn, rest), (item) => work(turn, item)));
+      results.push(...(await inTurns(part, takeSome)));
     }
     return results;
   }

@@ -14,11 +14,10 @@ import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, Replicated
 import { forgetPurges, recordPurge } from './purge-records.ts';
 import type { DatabaseSettings } from './settings.ts';
 import { decodeSettings, encodeSettings } from './settings.ts';
+import { togetherWhileRoom } from './siblings.ts';
 import type { Turn } from './turn.ts';
+import { inTurns } from './turn-cost.ts';
 import type { LocalWrite, Writes } from './writes.ts';
-
-/** Requests with more writes are split into parts of this size, so that they do not delay others. */
-const WRITES_PER_TASK = 250;
 
 /** The parts of the database that writes within a turn need. */
 export interface InTurnContext {
@@ -67,39 +66,35 @@ export class LocalWrites implements Writes {
     return this.#context.submit(() => undefined);
   }
 
+  /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
   async #inParts<Write extends { readonly id: string }>(
     writes: readonly Write[],
-    apply: (turn: Turn, part: readonly Write[]) => EditOutcome[],
+    apply: (turn: Turn, part: Iterable<Write>) => EditOutcome[],
   ): Promise<EditOutcome[]> {
-    if (writes.length <= WRITES_PER_TASK) {
-      return this.#context.submit((turn) => apply(turn, writes));
-    }
-    const parts: Promise<EditOutcome[]>[] = [];
-    for (let at = 0; at < writes.length; at += WRITES_PER_TASK) {
-      const part = writes.slice(at, at + WRITES_PER_TASK);
-      parts.push(this.#context.submit((turn) => apply(turn, part)));
-    }
-    return joinParts(await Promise.allSettled(parts), writes);
+    let refusal: TercetError | undefined;
+    let isAnyStored = false;
+    const outcomes = await inTurns(writes, async (rest) => {
+      let taken = rest.length;
+      try {
+        const stored = await this.#context.submit((turn) => {
+          const made = apply(
+            turn,
+            togetherWhileRoom(turn, rest, ({ id }) => id),
+          );
+          taken = made.length;
+          return made;
+        });
+        isAnyStored = true;
+        return stored;
+      } catch (error) {
+        if (!(error instanceof TercetError)) throw error;
+        refusal ??= error;
+        return rest.slice(0, taken).map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
+      }
+    });
+    if (refusal !== undefined && !isAnyStored) throw refusal;
+    return outcomes;
   }
-}
-
-/**
- * Joins the outcomes of all parts. When the disk refused only some parts, their writes fail one by one, because a single
- * error could not report both.
- */
-function joinParts(
-  parts: readonly PromiseSettledResult<EditOutcome[]>[],
-  writes: readonly { readonly id: string }[],
-): EditOutcome[] {
-  const refused = parts.find((part) => part.status === 'rejected');
-  if (refused !== undefined && parts.every((part) => part.status === 'rejected')) throw refused.reason;
-  return parts.flatMap((part, index) => {
-    if (part.status === 'fulfilled') return part.value;
-    if (!(part.reason instanceof TercetError)) throw part.reason;
-    const error = part.reason;
-    const its = writes.slice(index * WRITES_PER_TASK, (index + 1) * WRITES_PER_TASK);
-    return its.map(({ id }) => ({ kind: 'failed', id, error }));
-  });
 }
 
 export function purgeInTurn(

@@ -12,7 +12,7 @@ import { digestOf, generationOf, type Revision } from '../document/revision.ts';
 import { isLeaf, nodeOf } from '../document/revision-graph.ts';
 import { pathOf } from '../document/revision-path.ts';
 import { TercetError } from '../errors.ts';
-import { type ApplySettings, ancestorsAttachment, joinedHead, resolveEdit } from './apply.ts';
+import { type ApplySettings, ancestorsAttachments, joinedHead, resolveEdit } from './apply.ts';
 import { recordOf, settleAttachments } from './edited-revision.ts';
 import type { DocumentEdit, ReplicatedRevision } from './model.ts';
 import type { Head } from './records.ts';
@@ -49,9 +49,8 @@ export function proposedByReplication(turn: Turn, arrival: ReplicatedRevision): 
   const known = head && nodeOf(head.graph, revision);
   if (head !== undefined && known !== undefined && (known.stored || !isLeaf(head.graph, revision)))
     return undefined;
-  const settled = settleAttachments(turn, arrival.attachments, generationOf(revision), (stub) =>
-    head === undefined ? undefined : ancestorsAttachment(turn, head, arrival, stub),
-  );
+  const find = ancestorsAttachments(turn, head, arrival);
+  const settled = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
   if (settled.kind === 'missing') return undefined;
   return {
     document: { id, revision, path, deleted, body, attachments: settled.stubs },

@@ -2,7 +2,7 @@
 
 import type { Digest, Revision } from '../document/revision.ts';
 import { parseRevision } from '../document/revision.ts';
-import { emptyGraph, nodeOf, type RevisionGraph } from '../document/revision-graph.ts';
+import { emptyGraph, indexOfRevision, nodeOf, type RevisionGraph } from '../document/revision-graph.ts';
 import {
   endsWithoutWayBack,
   latestLeavesOf,
@@ -235,8 +235,8 @@ function describe(
     options.conflicts === true || options.deletedConflicts === true ? othersOf(context, head) : [];
   const conflicts = others.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
   const deletedConflicts = others.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision);
-  const path = treePath(context, graph, revision);
   const showsPath = options.path === true;
+  const path = showsPath || options.revisionsInfo === true ? treePath(context, graph, revision) : undefined;
   return {
     id,
     revision,
@@ -246,7 +246,8 @@ function describe(
     stamp,
     path: showsPath ? path : undefined,
     parents: showsPath && parents.length > 1 ? parents : undefined,
-    revisionsInfo: options.revisionsInfo === true ? revisionsInfo(graph, path.start, path.ids) : undefined,
+    revisionsInfo:
+      path && options.revisionsInfo === true ? revisionsInfo(graph, path.start, path.ids) : undefined,
     conflicts: options.conflicts === true && conflicts.length > 0 ? conflicts : undefined,
     deletedConflicts:
       options.deletedConflicts === true && deletedConflicts.length > 0 ? deletedConflicts : undefined,
@@ -264,9 +265,11 @@ function othersOf(context: DocumentContext, head: Head) {
 }
 
 function revisionsInfo(graph: RevisionGraph, start: number, ids: readonly string[]): RevisionInfo[] {
+  let place = -1;
   return ids.map((id, index) => {
     const revision = `${start - index}-${id}` as Revision;
-    const node = nodeOf(graph, revision);
+    place = indexOfRevision(graph.nodes, revision, place + 1);
+    const node = graph.nodes[place];
     if (node?.deleted === true) return { revision, status: 'deleted' };
     return { revision, status: node?.stored === true ? 'available' : 'missing' };
   });

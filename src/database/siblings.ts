@@ -9,6 +9,7 @@ import { assert } from '../errors.ts';
 import { settle } from './placing.ts';
 import type { Head } from './records.ts';
 import type { Turn } from './turn.ts';
+import { whileRoom } from './turn-cost.ts';
 
 interface SettleSettings {
   readonly digest: Digest;
@@ -26,6 +27,19 @@ export function settlingTogether<Result>(turn: Turn, settings: SettleSettings, w
   const { result, unsettled } = leaderless.withSiblingsLeft(work);
   for (const id of unsettled) settleSiblings(turn, id, settings);
   return result;
+}
+
+/**
+ * The first of the revisions that fit into a turn. Where a rule settles siblings, those of one document stay together; see
+ * {@link settlingTogether}.
+ */
+export function togetherWhileRoom<Arrival>(
+  turn: Turn,
+  arrivals: Iterable<Arrival>,
+  idOf: (arrival: Arrival) => string,
+): Iterable<Arrival> {
+  const isSettled = (turn.leaderless?.resolver ?? 'siblings') !== 'siblings';
+  return whileRoom(turn, arrivals, (arrival, before) => isSettled && idOf(arrival) === idOf(before));
 }
 
 /** Adds the merge that the rule makes of a document's leaves, if any. Readers see it like any other change. */

@@ -28,6 +28,7 @@ import type { JudgedWrite, ValidationFunctions } from './model.ts';
 import type { BodyRecord, Head } from './records.ts';
 import { changeLeavesMax, decodeBody, decodeHead, encodeChange, putBody, putHead } from './records.ts';
 import type { Correction } from './recount.ts';
+import { costOf } from './turn-cost.ts';
 import { readVanished, withVanished } from './vanished.ts';
 
 /** The number of sequences that share one entry of the pending index. */
@@ -128,6 +129,8 @@ export class Turn {
   #lastEntry: number | undefined;
   #seen: StampTime | undefined;
   #bytes = 0;
+  #cost = 0;
+  #dearestRead = 0;
   #mutations = 0;
   #correction: Correction | undefined;
 
@@ -146,6 +149,19 @@ export class Turn {
     return this.#bytes;
   }
 
+  /**
+   * The work so far, with that of storing it; see turn-cost.ts. The largest graph is left out. Otherwise it would fill the turn,
+   * and each write of a large document would read and store it again.
+   */
+  get cost(): number {
+    return this.#cost - this.#dearestRead + this.#bytes * costOf.byte;
+  }
+
+  /** Counts work that reading and setting heads and bodies does not show. */
+  spend(cost: number): void {
+    this.#cost += cost;
+  }
+
   /** The number of changes so far. It tells the writer whether failed work has changed anything. */
   get mutations(): number {
     return this.#mutations + (this.leaderless?.mutations ?? 0);
@@ -155,7 +171,11 @@ export class Turn {
     if (this.#heads.has(id)) return this.#heads.get(id);
     if (!this.#committed.has(id)) {
       const record = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
-      this.#committed.set(id, record === undefined ? undefined : decodeHead(id, record));
+      const head = record === undefined ? undefined : decodeHead(id, record);
+      this.#committed.set(id, head);
+      const graphCost = (head?.graph.nodes.length ?? 0) * costOf.revision;
+      this.#cost += graphCost + costOfRecord(head);
+      this.#dearestRead = Math.max(this.#dearestRead, graphCost);
     }
     return this.#committed.get(id);
   }
@@ -249,7 +269,9 @@ export class Turn {
     const pending = this.#bodies.get(bodyName(id, revision));
     if (pending !== undefined) return pending.record;
     const record = this.#context.store.get(key);
-    return record === undefined ? undefined : decodeBody(record);
+    const body = record === undefined ? undefined : decodeBody(record);
+    this.#cost += costOfRecord(body);
+    return body;
   }
 
   setBody(id: string, revision: Revision, record: BodyRecord | undefined): void {
@@ -279,6 +301,7 @@ export class Turn {
       this.#heads.set(id, { id, sequence, graph, winner, deleted, attachments, body, stamp });
     }
     this.#bytes += 128 + (head?.body.length ?? 0);
+    this.#cost += (head?.graph.nodes.length ?? 0) * costOf.passedRevision;
   }
 
   /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
@@ -498,6 +521,11 @@ class Tally {
 
 export function isDesignId(id: string): boolean {
   return id.startsWith('_design/');
+}
+
+function costOfRecord(record: BodyRecord | undefined): number {
+  if (record === undefined) return 0;
+  return costOf.document + record.attachments.length * costOf.attachment + record.body.length * costOf.byte;
 }
 
 function bodyName(id: string, revision: Revision): string {

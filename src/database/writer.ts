@@ -5,9 +5,11 @@
  * state. So a write is never checked against data that a crash could remove, and one fsync stores many writes.
  */
 
+import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import { atTurnEnd } from '../runtime/turn-end.ts';
 import type { CommitOptions } from '../store/store.ts';
 import type { Turn, TurnResult } from './turn.ts';
+import { turnCostMax } from './turn-cost.ts';
 
 /** A turn ends when its batch has this many bytes, so that no batch blocks the event loop or the disk for long. */
 const TURN_BYTES_MAX = 4_000_000;
@@ -26,15 +28,21 @@ interface Task {
 }
 
 export interface WriterHost {
+  readonly tenant: () => Tenant;
   readonly begin: () => Turn;
   /** Makes the turn durable and then visible. */
   readonly commit: (result: TurnResult, options: CommitOptions) => Promise<void>;
+}
+
+function isFull({ bytes, cost }: Turn): boolean {
+  return bytes >= TURN_BYTES_MAX || cost >= turnCostMax;
 }
 
 export class Writer {
   readonly #host: WriterHost;
   #waiting: Task[] = [];
   #running: Promise<void> | undefined;
+  #wasFull = false;
 
   constructor(host: WriterHost) {
     this.#host = host;
@@ -64,7 +72,12 @@ export class Writer {
 
   async #drain(): Promise<void> {
     try {
-      while (this.#waiting.length > 0) await this.#turn();
+      while (this.#waiting.length > 0) {
+        // A turn that stores nothing does not wait for the disk, and the disk lets the turns of many databases go on at once.
+        const pause = this.#wasFull ? yieldIfDue(this.#host.tenant()) : undefined;
+        if (pause !== undefined) await pause;
+        await this.#turn();
+      }
     } finally {
       this.#running = undefined;
     }
@@ -72,6 +85,7 @@ export class Writer {
 
   async #turn(): Promise<void> {
     const { tasks, turn } = this.#gather();
+    this.#wasFull = isFull(turn);
     // A task that failed may have moved the clock of stamps. That alone is not worth a commit, whose patience would have no end.
     if (tasks.length === 0) return;
     try {
@@ -89,7 +103,7 @@ export class Writer {
     let turn = this.#host.begin();
     let tasks: Task[] = [];
     let taken = 0;
-    while (taken < this.#waiting.length && (taken === 0 || turn.bytes < TURN_BYTES_MAX)) {
+    while (taken < this.#waiting.length && (taken === 0 || !isFull(turn))) {
       const task = this.#waiting[taken]!;
       const before = turn.mutations;
       try {

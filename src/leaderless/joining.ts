@@ -2,6 +2,8 @@
 
 import { applyTogether } from '../database/apply.ts';
 import { committedOf } from '../database/leaderless.ts';
+import { togetherWhileRoom } from '../database/siblings.ts';
+import { inTurns } from '../database/turn-cost.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
 import type { Revision } from '../document/revision.ts';
 import { TercetError } from '../errors.ts';
@@ -46,7 +48,15 @@ export class Joining {
   async joinHere({ database }: Joinable, revisions: readonly WholeRevision[]): Promise<JoinOutcome> {
     try {
       const settings = database.applySettings();
-      const outcomes = await database.submit((turn) => applyTogether(turn, revisions, settings));
+      const outcomes = await inTurns(revisions, (rest) =>
+        database.submit((turn) =>
+          applyTogether(
+            turn,
+            togetherWhileRoom(turn, rest, ({ id }) => id),
+            settings,
+          ),
+        ),
+      );
       const failed = outcomes.filter((outcome) => outcome.kind === 'failed');
       if (failed.some(({ error }) => error.code === 'missing_stub' || isLost(error))) return 'not_now';
       return failed.length === 0 ? 'durable' : 'rejected';

@@ -20,6 +20,7 @@ import type {
   ReplicatedRevision,
 } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
+import { togetherWhileRoom } from '../database/siblings.ts';
 import { isDesignId, type Turn } from '../database/turn.ts';
 import { type WholeRevision, wholeRevisionsInTurn } from '../database/whole-documents.ts';
 import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../database/writes.ts';
@@ -144,8 +145,9 @@ export class QuorumWrites implements Writes {
   ): Promise<EditOutcome[]> {
     const set = this.#set();
     const settings = settingsOfRequest(set.settings, options.quorum ?? {});
-    if (writes.length <= writesPerPart) return this.#write({ set, settings, options }, writes, apply);
+    if (writes.length <= 1) return this.#write({ set, settings, options }, writes, apply);
     const parts: Promise<EditOutcome[]>[] = [];
+    const starts: number[] = [];
     const ended: Promise<unknown>[] = [];
     // After a part has missed its quorum, the others go at once. Otherwise they would wait for their timeouts one after the other.
     let isMet = true;
@@ -154,15 +156,21 @@ export class QuorumWrites implements Writes {
       options.onQuorum?.(receipt);
     };
     const asked = { set, settings, options: { ...options, onQuorum } };
-    for (let at = 0; at < writes.length; at += writesPerPart) {
+    for (let at = 0; at < writes.length; ) {
       if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
-      const part = this.#write(asked, writes.slice(at, at + writesPerPart), apply);
-      parts.push(part);
-      ended.push(
-        part.catch(() => {
-          isMet = false;
-        }),
-      );
+      const offered = writes.slice(at, at + writesPerPart);
+      starts.push(at);
+      // Only the turn knows how many of the writes fit into it, and so where the next part begins.
+      at += await new Promise<number>((onTaken) => {
+        const part = this.#write(asked, offered, apply, onTaken);
+        parts.push(part);
+        ended.push(
+          part.catch(() => {
+            isMet = false;
+            onTaken(offered.length);
+          }),
+        );
+      });
     }
     const settled = await Promise.allSettled(parts);
     const refused = settled.find((part) => part.status === 'rejected');
@@ -171,15 +179,17 @@ export class QuorumWrites implements Writes {
       if (part.status === 'fulfilled') return part.value;
       if (!(part.reason instanceof TercetError)) throw part.reason;
       const error = part.reason;
-      const its = writes.slice(index * writesPerPart, (index + 1) * writesPerPart);
+      const its = writes.slice(starts[index], starts[index + 1]);
       return its.map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
     });
   }
 
+  /** Makes the first of the writes that fit into a turn, and tells their number before they are durable. */
   #write<Write extends { readonly id: string }>(
     asked: Asked,
     writes: readonly Write[],
     apply: Apply<Write>,
+    onTaken?: (count: number) => void,
   ): Promise<EditOutcome[]> {
     const { database } = this.#context;
     const ports = this.#context.round();
@@ -198,7 +208,10 @@ export class QuorumWrites implements Writes {
       };
       const settled = database.submit((turn) => {
         const applySettings = database.applySettings();
-        outcomes = apply(turn, writes, applySettings);
+        const taken = hasBegun
+          ? writes.slice(0, outcomes.length)
+          : togetherWhileRoom(turn, writes, ({ id }) => id);
+        outcomes = apply(turn, taken, applySettings);
         made = [];
         for (const outcome of outcomes) {
           if (outcome.kind === 'failed') continue;
@@ -207,6 +220,7 @@ export class QuorumWrites implements Writes {
         // The database may run this callback twice, so the round sends the result of the last run.
         if (!hasBegun) queueMicrotask(begin);
         hasBegun = true;
+        onTaken?.(outcomes.length);
       });
       if (writes.some(({ id }) => isDesignId(id))) {
         const turn = settled.catch(() => undefined).finally(() => this.#designTurns.delete(turn));
@@ -224,7 +238,7 @@ export class QuorumWrites implements Writes {
   }
 }
 
-type Apply<Write> = (turn: Turn, writes: readonly Write[], settings: ApplySettings) => EditOutcome[];
+type Apply<Write> = (turn: Turn, writes: Iterable<Write>, settings: ApplySettings) => EditOutcome[];
 
 interface Asked {
   readonly set: ReplicaSet;

@@ -1,13 +1,15 @@
 /**
  * Serves other replicas: joins the revisions that they send, and answers their questions about documents.
  *
- * All revisions of one frame go into one turn of their database. The answer leaves when that turn is durable.
+ * The revisions of one frame go into as few turns of their database as their cost allows. The answer leaves when these are
+ * durable.
  */
 
 import { applyReplicated } from '../database/apply.ts';
 import type { Database } from '../database/database.ts';
-import { settlingTogether } from '../database/siblings.ts';
+import { settlingTogether, togetherWhileRoom } from '../database/siblings.ts';
 import type { Turn } from '../database/turn.ts';
+import { inTurns } from '../database/turn-cost.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
 import { revisionOf } from '../document/revision.ts';
 import { nodeOf } from '../document/revision-graph.ts';
@@ -167,10 +169,13 @@ export class ReplicaServer {
   async #join(database: Database, arrivals: readonly ArrivedRevision[]): Promise<readonly Verdict[]> {
     try {
       const settings = database.applySettings();
-      const verdicts = await database.submit((turn) =>
-        settlingTogether(turn, settings, () =>
-          arrivals.map((arrival) => joinRevision(turn, arrival, settings)),
-        ),
+      const verdicts = await inTurns(arrivals, (rest) =>
+        database.submit((turn) => {
+          const some = togetherWhileRoom(turn, rest, ({ revision }) => revision.id);
+          return settlingTogether(turn, settings, () =>
+            Array.from(some, (arrival) => joinRevision(turn, arrival, settings)),
+          );
+        }),
       );
       const stoodIn = arrivals.filter(
         ({ owner }, at) => owner !== undefined && verdicts[at]?.kind === 'kept',

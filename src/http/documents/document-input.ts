@@ -3,6 +3,7 @@
 import { limits } from '../../config.ts';
 import type { BlobContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
+import { tooManyAttachments, tooManyRevisions } from '../../database/growth.ts';
 import type {
   AttachmentEdit,
   BlobReference,
@@ -15,6 +16,7 @@ import { digestOf, generationOf, parseRevision, type Revision } from '../../docu
 import { failure, TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { inflate } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
@@ -50,6 +52,10 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uin
     attachmentNameBytesMax: limits.attachmentNameBytesMax,
     takesStamps: exchange.writeOptions.coordinator === 'client',
   };
+  // The database would refuse the document too, but only after each of its ancestors was looked at.
+  const ancestors = (value as { _revisions?: { ids?: { length?: number } } } | null | undefined)?._revisions
+    ?.ids?.length;
+  if (!exchange.principal.isAdmin && (ancestors ?? 0) > limits.documentRevisionsMax) throw tooManyRevisions();
   const parsed = parseDocument(value, documentLimits, madeBody);
   if (parsed.body.length > documentBytesMax) throw failure('document_too_large', parsed.id);
   return parsed;
@@ -144,6 +150,8 @@ export async function storeAttachments(
   inputs: readonly AttachmentInput[],
   contents: FollowingContents = noContents,
 ): Promise<readonly AttachmentEdit[]> {
+  const contentCount = inputs.reduce((count, { kind }) => count + (kind === 'stub' ? 0 : 1), 0);
+  if (!exchange.principal.isAdmin && contentCount > limits.documentAttachmentsMax) throw tooManyAttachments();
   const edits: AttachmentEdit[] = new Array(inputs.length);
   const storing = new SideBySide(storedTogetherBytes);
   try {
@@ -151,7 +159,8 @@ export async function storeAttachments(
       const full = storing.begin(inlineBytes(exchange, input), async () => {
         edits[place] = await storeAttachment(exchange, database, input, contents);
       });
-      if (full !== undefined) await full;
+      const pause = full ?? yieldIfDue(exchange.tenant);
+      if (pause !== undefined) await pause;
     }
   } finally {
     await storing.allDone();

@@ -1,6 +1,6 @@
 /**
- * Applies the writes in a stretch of a group's log. Consecutive writes of one database become one turn. Attachments go to the
- * disk together, before the writes that may name them.
+ * Applies the writes in a stretch of a group's log. Consecutive writes of one database become one turn, or several
+ * if they cost too much for one. Attachments go to the disk together, before the writes that may name them.
  */
 
 import { applyReplicated } from '../../database/apply.ts';
@@ -9,6 +9,7 @@ import { putLocal } from '../../database/local-documents.ts';
 import { changeSettingsInTurn, purgeInTurn } from '../../database/local-writes.ts';
 import type { AttachmentEdit, EditOutcome } from '../../database/model.ts';
 import type { Turn } from '../../database/turn.ts';
+import { inTurns, whileRoom } from '../../database/turn-cost.ts';
 import type { CommitOptions, Store } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/entry.ts';
 import { UnappliableError } from '../group/state-machine.ts';
@@ -99,7 +100,7 @@ export class LogTurns {
     this.#waiting.delete(reference);
     const database = this.#context.database(reference);
     if (due === undefined || database === undefined) return;
-    await database.submit((turn) => this.#applyInTurn(turn, due, database));
+    await inTurns(due, (rest) => database.submit((turn) => this.#applyInTurn(turn, rest, database)));
   }
 
   async runAll(): Promise<void> {
@@ -123,17 +124,26 @@ export class LogTurns {
       await store.commit([log.operation(through)], patience);
       return;
     }
-    await database.submit((turn) => {
-      this.#applyInTurn(turn, due, database);
-      turn.add(log.operation(through));
-    }, patience);
+    let left = due.length;
+    await inTurns(due, async (rest) => {
+      const applied = await database.submit((turn) => {
+        const some = this.#applyInTurn(turn, rest, database);
+        if (some.length === left) turn.add(log.operation(through));
+        return some;
+      }, patience);
+      left -= applied.length;
+      return applied;
+    });
   }
 
-  #applyInTurn(turn: Turn, due: readonly Due[], database: Database): void {
-    for (const { command, index } of due) {
+  /** Returns the commands that had room. An entry is never split, because the database only records whole entries as applied. */
+  #applyInTurn(turn: Turn, due: readonly Due[], database: Database): Due[] {
+    return Array.from(whileRoom(turn, due), (one) => {
+      const { command, index } = one;
       const isCounted = this.#context.isCounted(command.database);
       if (!isCounted || turn.beginEntry(index)) applyCommand(turn, command, database);
-    }
+      return one;
+    });
   }
 
   async #install(command: BlobCommand): Promise<void> {

@@ -16,6 +16,7 @@ import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writes.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { Moment } from '../../runtime/moment.ts';
+import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import type { LoggedRevision } from '../catalog/commands.ts';
 import type { IdLocks } from './id-locks.ts';
 
@@ -51,9 +52,10 @@ interface CheckedEdit extends Gathered, Checked {}
 
 export interface GatheredEditsContext {
   readonly locks: IdLocks;
+  readonly tenant: () => Tenant;
   /**
-   * Checks each edit by itself against applied state. The error of an edit takes the place of its result. @throws TercetError
-   * `not_leader`
+   * Checks each edit by itself against applied state, as many of the first ones as fit into a turn. The error of an edit takes
+   * the place of its result. @throws TercetError `not_leader`
    */
   readonly check: (edits: readonly DocumentEdit[]) => readonly (Checked | Error)[];
   /** Logs one entry and waits for its acknowledgement. Calls `unlock` once the entry is applied, or never will be. */
@@ -116,7 +118,7 @@ export class GatheredEdits {
     }
     const news: CheckedEdit[] = [];
     const refused: CheckedEdit[] = [];
-    for (const [place, gathered] of alike.entries()) {
+    for (const [place, gathered] of alike.slice(0, checked.length).entries()) {
       const one = checked[place]!;
       if (one instanceof Error) gathered.reject(one);
       else if (one.logged.length > 0) news.push(checkedEdit(gathered, one));
@@ -126,6 +128,13 @@ export class GatheredEdits {
     }
     for (const entry of inEntries(news)) void this.#log(entry);
     if (refused.length > 0) void this.#refuse(refused);
+    if (checked.length < alike.length) void this.#takeLater(alike.slice(checked.length));
+  }
+
+  async #takeLater(alike: readonly Gathered[]): Promise<void> {
+    const pause = yieldIfDue(this.#context.tenant());
+    if (pause !== undefined) await pause;
+    this.#take(alike);
   }
 
   /**

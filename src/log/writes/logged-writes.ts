@@ -12,7 +12,6 @@
  * unknown.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { applyEdit, applyReplicated } from '../../database/apply.ts';
 import type { BlobContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
@@ -30,9 +29,11 @@ import type {
 import type { DatabaseSettings } from '../../database/settings.ts';
 import { type Transaction, type TransactionOutcome, tryTransaction } from '../../database/transaction.ts';
 import type { Turn } from '../../database/turn.ts';
+import { whileRoom } from '../../database/turn-cost.ts';
 import type { LocalWrite, WriteOptions, Writes } from '../../database/writes.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { lockedIds } from '../../replication/transaction.ts';
+import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Command, DatabaseRef, LoggedRevision } from '../catalog/commands.ts';
 import {
   type CommandLog,
@@ -61,6 +62,12 @@ interface Placed<Write> {
   readonly write: Write;
   readonly place: number;
 }
+
+/** Checks and logs as many of the first writes as a replica can apply in one turn. It tells their number before they are logged. */
+type LogPart<Write> = (
+  part: readonly Placed<Write>[],
+  onChecked: (count: number) => void,
+) => Promise<Worked<undefined>>;
 
 interface Worked<Result> {
   readonly result: Result;
@@ -98,6 +105,7 @@ export class LoggedWrites implements Writes {
     this.#context = context;
     this.#gathered = new GatheredEdits({
       locks: this.#locks,
+      tenant: () => this.#tenant,
       check: (edits) => this.#checkEach(edits),
       log: (revisions, options, unlock) => this.#logEntry(revisions, options, unlock),
       barrier: () => context.log.barrier(),
@@ -123,12 +131,12 @@ export class LoggedWrites implements Writes {
   };
 
   /**
-   * Checks all edits on one turn, which is then thrown away. They are of different documents, so they do not affect each other.
+   * Checks edits on one turn, which is then thrown away. They are of different documents, so they do not affect each other.
    */
   #checkEach(edits: readonly DocumentEdit[]): (Checked | Error)[] {
     this.#context.log.requireLeading();
     return this.#preview((turn) =>
-      edits.map((edit) => {
+      Array.from(whileRoom(turn, edits), (edit) => {
         try {
           return this.#checkEdit(turn, edit);
         } catch (cause) {
@@ -377,14 +385,16 @@ export class LoggedWrites implements Writes {
     const outcomes: EditOutcome[] = new Array(writes.length);
     const placed = writes.map((write, place) => ({ write, place }));
     let isBegun = false;
-    const logPart = async (part: readonly Placed<Write>[]) => {
-      const logged = await this.#logChecked(options, (turn) =>
-        part.map(({ place, write }) => {
+    const logPart: LogPart<Write> = async (part, onChecked) => {
+      const logged = await this.#logChecked(options, (turn) => {
+        const some = Array.from(whileRoom(turn, part), ({ place, write }) => {
           const checked = check(turn, write);
           outcomes[place] = checked.outcome;
           return checked;
-        }),
-      );
+        });
+        onChecked(some.length);
+        return some;
+      });
       isBegun ||= logged.isBegun;
       return { result: undefined, logged };
     };
@@ -405,14 +415,14 @@ export class LoggedWrites implements Writes {
   async #inTurns<Write extends AnyWrite>(
     writes: Iterable<Placed<Write>>,
     options: WriteOptions,
-    logPart: (part: readonly Placed<Write>[]) => Promise<Worked<undefined>>,
+    logPart: LogPart<Write>,
   ): Promise<void> {
     const { ack, log } = this.#context;
     const parts: Promise<void>[] = [];
     const unacknowledged = new Set<string>();
     let hasFailed = false;
-    for (const part of inParts(writes, ({ write }) => [write])) {
-      if (parts.length > 0) await nextTurn();
+    /** Resolves with the number of writes that are on their way, once the next ones may be checked. */
+    const begin = async (part: readonly Placed<Write>[]): Promise<number> => {
       const ids = [...new Set(part.map(({ write }) => write.id))];
       // A part that is not acknowledged keeps its locks. The request has to fail then, and must not wait for these locks.
       if (ids.some((id) => unacknowledged.has(id))) {
@@ -425,13 +435,25 @@ export class LoggedWrites implements Writes {
       const leave = await log.roomFor(bytes, ack(), options);
       if (hasFailed) {
         leave();
-        break;
+        return 0;
       }
-      const writing = this.#locked(ids, () => logPart(part), this.#answeredWhen).finally(leave);
-      writing.catch(() => {
-        hasFailed = true;
+      return new Promise((onChecked) => {
+        const work = async () => {
+          const pause = yieldIfDue(this.#tenant);
+          if (pause !== undefined) await pause;
+          return this.#ifLeading(() => logPart(part, onChecked));
+        };
+        const writing = this.#locked(ids, work, this.#answeredWhen).finally(leave);
+        writing.catch(() => {
+          hasFailed = true;
+          onChecked(0);
+        });
+        parts.push(writing);
       });
-      parts.push(writing);
+    };
+    for (const part of inParts(writes, ({ write }) => [write])) {
+      for (let at = 0; at < part.length && !hasFailed; ) at += await begin(part.slice(at));
+      if (hasFailed) break;
     }
     // The outcome of the request is known once the outcome of each part is known.
     await Promise.allSettled(parts);
@@ -489,6 +511,10 @@ export class LoggedWrites implements Writes {
 
   #command<Part extends { readonly kind: Command['kind'] }>(part: Part): Command {
     return { ...part, database: this.#context.reference, ...this.#identity } as unknown as Command;
+  }
+
+  get #tenant(): Tenant {
+    return `database:${this.#context.database.name}`;
   }
 
   get #answeredWhen(): 'acknowledged' | 'applied' {
