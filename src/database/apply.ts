@@ -55,7 +55,7 @@ export function resolveEdit(
   edit: DocumentEdit,
   settings: ApplySettings,
 ): EditOutcome | OrderlyEdit {
-  turn.spend(costOf.document + edit.attachments.length * costOf.attachment);
+  turn.spend(costOf.document + edit.attachments.length * costOf.attachment + edit.body.length * costOf.byte);
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
   const head = turn.head(edit.id) ?? buriedHead(turn, edit.id);
   const tooMany = refusalOfAttachments(edit, head);
@@ -158,8 +158,8 @@ function costOfArrival({ attachments, parents = [], path }: ReplicatedRevision):
 }
 
 /** Counts a pass over a graph that may leave it unchanged. */
-function spendPass(turn: Turn, head: Head | undefined): void {
-  turn.spend((head?.graph.nodes.length ?? 0) * costOf.passedRevision);
+function spendPass(turn: Turn, head: Head | undefined, each: number = costOf.passedRevision): void {
+  turn.spend((head?.graph.nodes.length ?? 0) * each);
 }
 
 /**
@@ -274,8 +274,10 @@ function join(
 ): TercetError | undefined {
   const { deleted, id, path, revision } = arrival;
   const before = head?.graph ?? emptyGraph;
-  const grown = addPath(before, path, { deleted, stored: true }, settings.digest).graph;
+  const compare = () => spendPass(turn, head, costOf.comparedRevision);
+  const grown = addPath(before, path, { deleted, stored: true }, settings.digest, compare).graph;
   const graph = grown === before ? grown : withParents(grown, arrival);
+  if (graph !== grown) compare();
   const tooLong = refusalOfGraph(arrival, head, graph, settings);
   if (tooLong === undefined) settle(turn, id, head, graph, { revision, record }, settings);
   else spendPass(turn, head);
@@ -324,16 +326,15 @@ function completeKnown(
   if (head.sequence === 0) return undefined;
   const known = nodeOf(head.graph, revision);
   const isEnd = known?.deleted === true && hasDerivedForm(revision);
+  const compare = () => spendPass(turn, head, costOf.comparedRevision);
   if (isEnd) spendPass(turn, head);
-  const grown = isEnd ? addPath(head.graph, path, known, digest).graph : head.graph;
+  const grown = isEnd ? addPath(head.graph, path, known, digest, compare).graph : head.graph;
   const graph = withParents(grown, arrival);
   if (graph !== head.graph) {
+    compare();
     // This graph is stored without stemming.
     const tooLong = refusalOfGraph(arrival, head, graph, { revisionsLimit: Number.POSITIVE_INFINITY });
-    if (tooLong !== undefined) {
-      spendPass(turn, head);
-      return tooLong;
-    }
+    if (tooLong !== undefined) return tooLong;
     placeWinner(turn, head, graph, undefined);
   }
   keepEarlierStamp(turn, graph === head.graph ? head : turn.head(head.id), arrival);

@@ -53,6 +53,7 @@ import { OtherFeeds } from './other-feeds.ts';
 import { proposedByEdit, proposedByReplication } from './proposals.ts';
 import { type PurgeRecord, purgeRecords } from './purge-records.ts';
 import {
+  countRevisions,
   type DifferenceOptions,
   type OpenOptions,
   openRevisions,
@@ -158,6 +159,11 @@ export class Database {
   read(id: string, options: ReadOptions = {}): ReadOutcome {
     this.#mustExist();
     return readDocument(this.#context, id, options);
+  }
+
+  countRevisions(id: string): number {
+    this.#mustExist();
+    return countRevisions(this.#context, id);
   }
 
   /** The document in the form for devices. @param generations the length of its history; all of it by default */

@@ -16,7 +16,7 @@ import type { DatabaseSettings } from './settings.ts';
 import { decodeSettings, encodeSettings } from './settings.ts';
 import { togetherWhileRoom } from './siblings.ts';
 import type { Turn } from './turn.ts';
-import { inTurns } from './turn-cost.ts';
+import { costOf, inTurns } from './turn-cost.ts';
 import type { LocalWrite, Writes } from './writes.ts';
 
 /** The parts of the database that writes within a turn need. */
@@ -67,7 +67,7 @@ export class LocalWrites implements Writes {
   }
 
   /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
-  async #inParts<Write extends { readonly id: string }>(
+  async #inParts<Write extends AnyWrite>(
     writes: readonly Write[],
     apply: (turn: Turn, part: Iterable<Write>) => EditOutcome[],
   ): Promise<EditOutcome[]> {
@@ -79,7 +79,7 @@ export class LocalWrites implements Writes {
         const stored = await this.#context.submit((turn) => {
           const made = apply(
             turn,
-            togetherWhileRoom(turn, rest, ({ id }) => id),
+            togetherWhileRoom(turn, paidByBytes(turn, rest), ({ id }) => id),
           );
           taken = made.length;
           return made;
@@ -94,6 +94,16 @@ export class LocalWrites implements Writes {
     });
     if (refusal !== undefined && !isAnyStored) throw refusal;
     return outcomes;
+  }
+}
+
+type AnyWrite = Pick<DocumentEdit, 'body' | 'id'>;
+
+/** No entry of a log and no frame bounds the bytes of these writes, so the turn has to. */
+function* paidByBytes<Write extends AnyWrite>(turn: Turn, writes: readonly Write[]): Generator<Write> {
+  for (const write of writes) {
+    yield write;
+    turn.spend(write.body.length * costOf.byte);
   }
 }
 

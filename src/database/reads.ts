@@ -24,7 +24,7 @@ import type {
   RevisionInfo,
 } from './model.ts';
 import type { BodyRecord, Head } from './records.ts';
-import { decodeBody, decodeHead, decodeHeadBody, decodeHeadSummary } from './records.ts';
+import { decodeBody, decodeHead, decodeHeadBody, decodeHeadSummary, decodeNodeCount } from './records.ts';
 
 const EMPTY_BODY = new TextEncoder().encode('{}');
 const keptHeadBytesMax = 65_536;
@@ -146,6 +146,12 @@ function openNext(
 function headOf(context: DocumentContext, id: string): Head | undefined {
   const record = context.store.get(context.keys.ofText(keyKinds.head, id));
   return record === undefined ? undefined : decodeHead(id, record);
+}
+
+/** The revisions in all branches of a document. A document that the disk lost has none. */
+export function countRevisions({ keys, store }: DocumentContext, id: string): number {
+  const record = unlessLost(() => store.get(keys.ofText(keyKinds.head, id)));
+  return record === undefined ? 0 : decodeNodeCount(record);
 }
 
 export interface DifferenceOptions {

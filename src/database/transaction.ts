@@ -32,10 +32,7 @@ export function tryTransaction(
   settings: ApplySettings,
 ): TransactionOutcome {
   const traces = edits.map((edit) => traceOf(turn, edit, settings));
-  const current = (id: string) => {
-    const head = turn.head(id);
-    return head?.deleted === false ? head.winner : undefined;
-  };
+  const current = (id: string) => turn.liveWinner(id);
   const decision = decideTransaction({ reads, current, traces });
   switch (decision.kind) {
     case 'commit':

@@ -21,6 +21,8 @@ export const costOf = {
   revision: 1,
   /** A revision of a graph that is in memory already and changes once more. */
   passedRevision: 1 / 12,
+  /** A revision of a graph whose leaves have to be found anew. */
+  comparedRevision: 1 / 2,
 } as const;
 
 /**

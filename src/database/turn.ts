@@ -26,7 +26,15 @@ import { conflictKey, listed } from './conflict-list.ts';
 import type { LeaderlessCounters, LeaderlessResult, LeaderlessTurn } from './leaderless-turn.ts';
 import type { JudgedWrite, ValidationFunctions } from './model.ts';
 import type { BodyRecord, Head } from './records.ts';
-import { changeLeavesMax, decodeBody, decodeHead, encodeChange, putBody, putHead } from './records.ts';
+import {
+  changeLeavesMax,
+  decodeBody,
+  decodeHead,
+  decodeHeadSummary,
+  encodeChange,
+  putBody,
+  putHead,
+} from './records.ts';
 import type { Correction } from './recount.ts';
 import { costOf } from './turn-cost.ts';
 import { readVanished, withVanished } from './vanished.ts';
@@ -154,7 +162,7 @@ export class Turn {
    * and each write of a large document would read and store it again.
    */
   get cost(): number {
-    return this.#cost - this.#dearestRead + this.#bytes * costOf.byte;
+    return this.#cost - this.#dearestRead;
   }
 
   /** Counts work that reading and setting heads and bodies does not show. */
@@ -178,6 +186,14 @@ export class Turn {
       this.#dearestRead = Math.max(this.#dearestRead, graphCost);
     }
     return this.#committed.get(id);
+  }
+
+  /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
+  liveWinner(id: string): Revision | undefined {
+    const isRead = this.#heads.has(id) || this.#committed.has(id);
+    const record = isRead ? undefined : this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
+    const head = isRead ? this.head(id) : record && decodeHeadSummary(record);
+    return head?.deleted === false ? head.winner : undefined;
   }
 
   /** Like {@link head}, for joining a revision. A document that no replica has is removed first. */

@@ -63,19 +63,21 @@ export function pathOfDerived(graph: RevisionGraph, tombstone: Revision, parent:
  * Joins a revision that was made elsewhere (`new_edits: false`), together with its ancestors, of which only the ids are
  * known. A derived tombstone itself adds nothing. But it may bring the path of a merged parent of which only the name
  * was known. Without this path, ancestors of that parent would be shown as conflicts beside the merge.
+ * @param onUnion called when the path can only be joined by comparing all nodes of the graph
  */
 export function addPath(
   graph: RevisionGraph,
   path: RevisionPath,
   head: { readonly deleted: boolean; readonly stored: boolean },
   digest: Digest,
+  onUnion?: () => void,
 ): AddResult {
   assert(path.ids.length > 0 && path.start >= path.ids.length, 'a path has one generation for each id');
   const revision = revisionOf(path.start, path.ids[0]!);
   if (isDerivedTombstone(graph, revision, digest)) {
     const above = { start: path.start - 1, ids: path.ids.slice(1) };
     const known = { graph, outcome: 'known' } as const;
-    return isNews(graph, path) ? addPath(graph, above, ancestor, digest) : known;
+    return isNews(graph, path) ? addPath(graph, above, ancestor, digest, onUnion) : known;
   }
   const news = countUnknown(graph, path);
   if (news.restIsKnown && news.count <= 1) {
@@ -91,14 +93,17 @@ export function addPath(
     nodes.push({ revision: revisionOf(path.start - i, path.ids[i]!), parents, deleted, stored });
   }
   nodes.reverse();
-  const isBranch = (news.restIsKnown || news.count === nodes.length) && news.count <= branchLengthMax;
+  const isShort = news.count <= Math.min(Math.max(graph.nodes.length / 16, branchLengthMin), branchLengthMax);
+  const isBranch = (news.restIsKnown || news.count === nodes.length) && isShort;
+  if (!isBranch) onUnion?.();
   const joined = isBranch ? addBranch(graph, nodes.slice(0, news.count)) : union(graph, graphOf(nodes));
   return { graph: joined, outcome: outcomeOf(graph, joined, nodes) };
 }
 
 const ancestor = { deleted: false, stored: false };
-/** A longer branch is joined faster by one pass over the graph than by a search for each revision. */
-const branchLengthMax = 100;
+/** A branch that is long for its graph is joined faster by one pass over the graph than by a search for each revision. */
+const branchLengthMin = 100;
+const branchLengthMax = 10_000;
 
 /** Whether the way back from a derived tombstone's parent is unknown. */
 function isNews(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {

@@ -544,6 +544,7 @@ export interface HttpLimits {
   readonly bodyMemoryBytesMax: number;
   readonly attachmentBytesMax: number;
   readonly jsonDepthMax: number;
+  readonly touchedRevisionsMax: number;
   readonly connectionsMax: number;
   readonly headerBytesMax: number;
   readonly headerTimeMsMax: number;

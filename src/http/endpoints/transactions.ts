@@ -7,6 +7,7 @@ import type { DocumentEdit } from '../../database/model.ts';
 import type { Transaction } from '../../database/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { isLogged } from '../../strategies.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
@@ -20,6 +21,7 @@ import {
   storeAttachments,
 } from '../documents/document-input.ts';
 import { longBody } from '../documents/long-documents.ts';
+import { refuseLongHistories } from '../documents/touched-revisions.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -37,6 +39,11 @@ export async function transact(exchange: Exchange, database: Database): Promise<
   requireJsonType(exchange);
   await withDocuments(exchange, database, 'documents', async (value) => {
     const transaction = await transactionOf(exchange, database, asObject(value));
+    await refuseLongHistories(
+      exchange,
+      database,
+      transaction.edits.map(({ id }) => id),
+    );
     const revisions = await database.transact(transaction, exchange.writeOptions);
     const rows = transaction.edits.map(({ id }, place) => ({ ok: true, id, rev: revisions[place] }));
     sendJson(exchange, 201, rows);
@@ -64,7 +71,9 @@ function parseReads(value: unknown): Transaction['reads'] {
   const form = '`reads` must be an object with a revision, or null, for each id.';
   const entries = Object.entries(asObject(value, form));
   if (entries.length > limits.transactionReadsMax)
-    throw failure('too_large', `A transaction reads at most ${limits.transactionReadsMax} documents.`);
+    throw failure('too_large', `A transaction reads at most ${limits.transactionReadsMax} documents.`, {
+      limit: 'transactionReadsMax',
+    });
   return new Map(
     entries.map(([id, revision]) => {
       requireOrdinary(id);
@@ -81,7 +90,9 @@ async function admitAll(
 ): Promise<Iterable<IncomingDocument>> {
   if (!Array.isArray(values)) throw failure('bad_request', '`docs` parameter must be an array.');
   if (values.length > limits.transactionWritesMax)
-    throw failure('too_large', `A transaction writes at most ${limits.transactionWritesMax} documents.`);
+    throw failure('too_large', `A transaction writes at most ${limits.transactionWritesMax} documents.`, {
+      limit: 'transactionWritesMax',
+    });
   const admitted = new Map<string, IncomingDocument>();
   let bytes = 0;
   for (const [place, value] of values.entries()) {
@@ -94,9 +105,12 @@ async function admitAll(
       throw failure(
         'too_large',
         `The documents of a transaction have at most ${limits.transactionBytesMax} bytes.`,
+        { limit: 'transactionBytesMax' },
       );
     refuseHalfCharacters({ id, parsed });
     admitted.set(id, await admit(exchange, database, { id, parsed }, value));
+    const pause = yieldIfDue(exchange.tenant);
+    if (pause !== undefined) await pause;
   }
   return admitted.values();
 }

@@ -1,19 +1,20 @@
 /** Reads a replica for another leader: batches of its feed, single revisions, and contents of attachments. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, OpenRevision } from '../../database/model.ts';
+import type { OpenOptions } from '../../database/reads.ts';
 import { type WholeRevision, wholeRevision } from '../../database/whole-documents.ts';
 import { generationOf } from '../../document/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { assert, TercetError } from '../../errors.ts';
 import { formatPosition, type Position, parsePosition } from '../../replication/position.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
 import type { Batch } from '../core/stream-model.ts';
 import type { Refusal } from '../endpoint.ts';
 import { type Answer, fetchedBytesMax, type NamedLeaf, type Rows, RowsWriter } from './codec.ts';
 
-/** Both nodes serve other requests after so many rows. */
+/** The reader decodes so many rows in one step. */
 const rowsInPart = 500;
 /** A document that would fill more of a batch is only named, because the reader may have it. */
 const carriedShareMax = 1 / 4;
@@ -64,9 +65,9 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
       else for (const revision of carried) writer.carry(revision);
       sequence = row.sequence;
       rowCount += 1;
-      if (rowCount % rowsInPart !== 0) continue;
-      writer.endPart();
-      await nextTurn();
+      if (rowCount % rowsInPart === 0) writer.endPart();
+      const pause = yieldIfDue(`database:${database.name}`);
+      if (pause !== undefined) await pause;
     }
     sequence = lastSequence;
   }
@@ -107,19 +108,27 @@ function leavesOf(database: Database, { id, revisions }: ChangeRow): Iterable<Op
 }
 
 /** Leaves that were purged since the feed named them are left out. */
-export function readRevisions(database: Database, leaves: readonly NamedLeaf[]): Answer<'streamRevisions'> {
+export async function readRevisions(
+  database: Database,
+  leaves: readonly NamedLeaf[],
+): Promise<Answer<'streamRevisions'>> {
+  const last: OpenOptions['last'] = {};
   const writer = new RowsWriter();
   const failed: Refusal[] = [];
   let answered = 0;
   for (; answered < leaves.length && writer.bytes < fetchedBytesMax; answered += 1) {
     const [id, revision] = leaves[answered]!;
     try {
-      for (const leaf of database.openRevisions(id, [revision], { latest: true, path: true }))
+      for (const leaf of database.openRevisions(id, [revision], { latest: true, path: true, last }))
         if (leaf.kind === 'found') writer.carry(wholeRevision(leaf.document));
     } catch (error) {
       if (!(error instanceof TercetError && isLost(error))) throw error;
       failed.push({ id, revision, reason: error.reason });
     }
+    const pause = yieldIfDue(`database:${database.name}`);
+    if (pause === undefined) continue;
+    last.head = undefined;
+    await pause;
   }
   return { json: { answered, failed }, parts: writer.endPart() };
 }

@@ -3,12 +3,12 @@
  * of design documents are not asked, because they have decided where the revisions were first written.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { WholeRevision } from '../../database/whole-documents.ts';
 import { isNestedDeeper } from '../../document/nesting.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
+import { runInSlices } from '../../runtime/time-slices.ts';
 import type { Batch, Tally } from '../core/stream-model.ts';
 import type { FetchedChunk, Refusal, TransferDocument, WantedRevisions } from '../endpoint.ts';
 import { writeDocuments } from '../local-endpoint.ts';
@@ -50,21 +50,32 @@ export async function writeBatch(writing: Writing): Promise<Tally> {
     tally.written += written;
   };
   await eachSideBySide(batch.rows, partsAtOnce, async (part) => {
-    if (batch.rows.length > 1) await nextTurn();
     signal.throwIfAborted();
-    const { all, carried } = decodeLeaves(part);
-    const lacking = replica.revisionsDifference(all, { waysBack: true });
+    const { all, carried, lacking } = await runInSlices(`database:${replica.name}`, compared(replica, part));
+    signal.throwIfAborted();
     for (const leaves of all.values()) tally.checked += leaves.length;
-    for (const { missing } of lacking.values()) tally.missing += missing.length;
-    const taken = carried.filter(({ id, revision }) => lacking.get(id)?.missing.includes(revision));
+    for (const missing of lacking.values()) tally.missing += missing.size;
+    const taken = carried.filter(({ id, revision }) => lacking.get(id)?.has(revision));
     for (const { id } of taken) lacking.delete(id);
     const { documents, refused } = chunkOf(taken, [], writing);
     for (const refusal of refused) patience.onRefused(refusal);
     await write(documents);
-    const wanted = new Map([...lacking].map(([id, { missing }]) => [id, missing]));
+    const wanted = new Map([...lacking].map(([id, missing]) => [id, [...missing]]));
     for await (const fetched of fetchPatiently(wanted, patience)) await write(fetched.documents);
   });
   return tally;
+}
+
+/** The leaves of a part, and those that the replica lacks. Each document is a step, because its graph may be large. */
+function* compared(replica: Database, part: Rows[number]) {
+  const { all, carried } = decodeLeaves(part);
+  const lacking = new Map<string, ReadonlySet<string>>();
+  for (const [id, leaves] of all) {
+    const difference = replica.revisionsDifference(new Map([[id, leaves]]), { waysBack: true }).get(id);
+    if (difference !== undefined) lacking.set(id, new Set(difference.missing));
+    yield;
+  }
+  return { all, carried, lacking };
 }
 
 async function* fetchDocuments(wanted: WantedRevisions, writing: Writing): AsyncIterable<FetchedChunk> {

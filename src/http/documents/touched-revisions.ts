@@ -1,0 +1,27 @@
+/** Bounds a write that cannot be cut into turns, because all its documents change together. */
+
+import type { Database } from '../../database/database.ts';
+import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+
+/** @throws TercetError `too_large` when the histories of the documents are too long together */
+export async function refuseLongHistories(
+  exchange: Exchange,
+  database: Database,
+  ids: readonly string[],
+): Promise<void> {
+  // A purge of one document is the way to make it smaller.
+  if (exchange.principal.isAdmin || ids.length < 2) return;
+  const { touchedRevisionsMax } = exchange.services.http.limits;
+  let count = 0;
+  for (const id of ids) {
+    count += database.countRevisions(id);
+    if (count > touchedRevisionsMax) {
+      const reason = `The documents have more than ${touchedRevisionsMax} revisions together (touchedRevisionsMax). Send fewer at once.`;
+      throw failure('too_large', reason, { limit: 'touchedRevisionsMax' });
+    }
+    const pause = yieldIfDue(exchange.tenant);
+    if (pause !== undefined) await pause;
+  }
+}
