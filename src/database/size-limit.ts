@@ -38,6 +38,7 @@ type Write = DocumentEdit | ReplicatedRevision;
 
 /** About what the keys and records of a document take besides its body. */
 const recordBytes = 100;
+const copiesOfId = 3;
 const revisionBytes = 16;
 /** Clients keep checkpoints in local documents, and cannot even read a database without them. So many bytes always fit. */
 const localBytesFree = 262_144;
@@ -54,6 +55,8 @@ export class SizeLimit {
   /** Bytes of admitted writes that the measurement may lack, and the part of them whose writes are not over. */
   #admitted = 0;
   #underWay = 0;
+  /** The store measures only its files. Writes reach them late, or when their range is reclaimed. */
+  #sinceReclaim = 0;
   #measuring: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
   #watching: Promise<void> | undefined;
@@ -184,20 +187,26 @@ export class SizeLimit {
   async #prepare(bytes: number): Promise<void> {
     const { clock } = this.#context;
     await this.#measureIndexes({ reclaims: false });
+    if (this.#sinceReclaim > this.#bytesMax()) return this.#reclaim();
     if (this.#fits(bytes) && clock.monotonic() - this.#measured.atMs < measuredMsMax) return;
     await this.#measure();
     if (this.#fits(bytes)) return;
     const isWorthIt = this.#host.counters().supersededBytes >= this.#bytesMax() / 10;
-    if (isWorthIt || clock.monotonic() - this.#reclaimedAtMs >= upkeepEveryMs)
-      this.#reclaiming ??= this.#reclaim().finally(() => {
-        this.#reclaiming = undefined;
-      });
+    if (isWorthIt || clock.monotonic() - this.#reclaimedAtMs >= upkeepEveryMs) return this.#reclaim();
     await this.#reclaiming;
   }
 
-  async #reclaim(): Promise<void> {
+  #reclaim(): Promise<void> {
+    this.#reclaiming ??= this.#reclaimNow().finally(() => {
+      this.#reclaiming = undefined;
+    });
+    return this.#reclaiming;
+  }
+
+  async #reclaimNow(): Promise<void> {
     const { clock, range, store } = this.#context;
     this.#reclaimedAtMs = clock.monotonic();
+    this.#sinceReclaim = 0;
     await this.#host.compact();
     await store.reclaim(range);
     await this.#measureIndexes({ reclaims: true });
@@ -247,6 +256,7 @@ export class SizeLimit {
   #take(bytes: number): void {
     this.#admitted += bytes;
     this.#underWay += bytes;
+    this.#sinceReclaim += bytes;
   }
 
   #until<Result>(bytes: number, written: Promise<Result>): Promise<Result> {
@@ -274,7 +284,7 @@ function replaces(write: Write, { revision }: DocumentRevision): boolean {
 function bytesOf(write: Write): number {
   const revisions = 'path' in write ? write.path.ids.length : 1;
   const records = 1 + write.attachments.length;
-  return write.id.length + write.body.length + records * recordBytes + revisions * revisionBytes;
+  return write.id.length * copiesOfId + write.body.length + records * recordBytes + revisions * revisionBytes;
 }
 
 function bytesOfAll(writes: readonly Write[]): number {

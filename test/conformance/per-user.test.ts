@@ -1,9 +1,10 @@
 /** A private database for each user, in a cluster of three nodes. The tests build on each other. */
 
 import { createHash, randomBytes } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { strategyNames } from '../../src/strategies.ts';
+import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../ports.ts';
 import { eventually, openWorld, type Reply } from './replication-world.ts';
 
@@ -237,6 +238,29 @@ describe.each(strategyNames)('a %s database with a size', (strategy) => {
       _rev = body.rev;
     }
   });
+});
+
+test('long ids count for the size, although no counter of the database has them', async () => {
+  await add('otto');
+  const errors = [];
+  for (let count = 0; count < 12; count++) {
+    const docs = Array.from({ length: 20 }, () => ({ _id: randomBytes(3_000).toString('hex') }));
+    errors.push((await ask('otto', 1, 'POST', `${databaseOf('otto')}/_bulk_docs`, { docs })).body[0].error);
+  }
+  expect([errors[0], errors.at(-1)]).toEqual([undefined, 'quota_exceeded']);
+});
+
+test('a live editor is told that its text does not fit', async () => {
+  const headers = { authorization: `Basic ${btoa('otto:word')}` };
+  const editor = openEditor(nodes[1]!.url, databaseOf('otto').slice(1), 'page', { headers });
+  onTestFinished(editor.close);
+  await eventually(async () => editor.provider.synced, 'the editor is connected');
+  let told = '';
+  editor.provider.ws?.addEventListener('message', ({ data }) => {
+    told += Buffer.from(data).toString();
+  });
+  editor.text.insert(0, 'x'.repeat(400_000));
+  await eventually(async () => told.includes('has no room'), 'the editor is told');
 });
 
 test('indexes stop at the size, count for it, and refusals are counted', async () => {
