@@ -470,6 +470,7 @@ export class Database {
     this.#size ??= new SizeLimit(this.#context, {
       database: this,
       counters: () => this.#counters,
+      settled: (ids) => this.#writes.settled?.(ids),
       compact: () => {
         if (this.#gone === undefined) this.compact();
         return this.#compaction;

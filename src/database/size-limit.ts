@@ -30,6 +30,8 @@ export interface SizeRules {
 interface SizeHost {
   readonly database: Database;
   readonly counters: () => Counters;
+  /** See Writes.settled. */
+  readonly settled: (ids: readonly string[]) => Promise<void> | undefined;
   /** Resolves when the compaction is over, or has to wait for a backup. */
   readonly compact: () => Promise<void> | undefined;
 }
@@ -76,7 +78,7 @@ export class SizeLimit {
     const fits = await this.#admit(writes);
     const fitting = writes.filter((_, place) => fits[place]);
     const written = fitting.length === 0 ? Promise.resolve([]) : write(fitting);
-    const outcomes = await this.#until(bytesOfAll(fitting), written);
+    const outcomes = await this.#untilCounted(fitting, written);
     if (fitting.length === writes.length) return outcomes;
     const error = this.#refusal();
     let next = 0;
@@ -86,8 +88,8 @@ export class SizeLimit {
   /** @throws TercetError `quota_exceeded` unless all writes fit */
   async all<Result>(writes: readonly Write[], write: () => Promise<Result>): Promise<Result> {
     const fits = await this.#admit(writes);
-    const bytes = bytesOfAll(writes.filter((_, place) => fits[place]));
-    return this.#until(bytes, fits.includes(false) ? Promise.reject(this.#refusal()) : write());
+    const fitting = writes.filter((_, place) => fits[place]);
+    return this.#untilCounted(fitting, fits.includes(false) ? Promise.reject(this.#refusal()) : write());
   }
 
   /** @throws TercetError `quota_exceeded` at the first part that does not fit */
@@ -129,7 +131,9 @@ export class SizeLimit {
     const growth = Math.max(bytes, 0);
     this.#local.bytes += growth;
     this.#take(growth);
-    const result = await this.#until(growth, write());
+    const result = await write().finally(() => {
+      this.#underWay -= growth;
+    });
     if (body === undefined) this.#local.atMs = never;
     return result;
   }
@@ -191,7 +195,8 @@ export class SizeLimit {
     if (this.#fits(bytes) && clock.monotonic() - this.#measured.atMs < measuredMsMax) return;
     await this.#measure();
     if (this.#fits(bytes)) return;
-    const isWorthIt = this.#host.counters().supersededBytes >= this.#bytesMax() / 10;
+    const isWorthIt =
+      Math.max(this.#host.counters().supersededBytes, this.#sinceReclaim) >= this.#bytesMax() / 10;
     if (isWorthIt || clock.monotonic() - this.#reclaimedAtMs >= upkeepEveryMs) return this.#reclaim();
     await this.#reclaiming;
   }
@@ -259,9 +264,15 @@ export class SizeLimit {
     this.#sinceReclaim += bytes;
   }
 
-  #until<Result>(bytes: number, written: Promise<Result>): Promise<Result> {
+  /** A log acknowledges a write a moment before the counters have it. The client does not wait for that. */
+  #untilCounted<Result>(writes: readonly Write[], written: Promise<Result>): Promise<Result> {
+    const release = () => {
+      this.#underWay -= bytesOfAll(writes);
+    };
     return written.finally(() => {
-      this.#underWay -= bytes;
+      const settling = this.#host.settled(writes.map(({ id }) => id));
+      if (settling === undefined) release();
+      else void settling.then(release, release);
     });
   }
 
