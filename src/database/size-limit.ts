@@ -113,6 +113,10 @@ export class SizeLimit {
     try {
       await take(recordBytes + (content instanceof ArrivingContent ? content.length : 0));
       return await store(content instanceof ArrivingContent ? content : counted(content));
+    } catch (cause) {
+      // The refused content is on the disk until its request ends, and keeps its room there until the range is reclaimed.
+      this.#sinceReclaim += content instanceof ArrivingContent ? content.length : taken;
+      throw cause;
     } finally {
       this.#underWay -= taken;
     }

@@ -200,12 +200,13 @@ describe.each(strategyNames)('a %s database with a size', (strategy) => {
     );
     expect(puts.map(({ status }) => status).sort()).toEqual([201, 201, 201, 507, 507, 507]);
     const large = { text: text(300_000) };
-    const docs = [large, { _attachments: file(300_000) }, { ...large, _id: '_local/b' }, { _id: 'small' }];
+    const docs = [large, { ...large, _id: '_local/b' }, { _id: 'small' }];
     const rows = (await own('POST', '_bulk_docs', { docs })).body.map((row: Reply['body']) => row.error);
-    expect(rows).toEqual(['quota_exceeded', 'quota_exceeded', 'quota_exceeded', undefined]);
+    expect(rows).toEqual(['quota_exceeded', 'quota_exceeded', undefined]);
     const copied = { new_edits: false, docs: [{ ...large, _id: 'copied', _rev: '1-a' }] };
     const errors = [
       (await own('POST', '_bulk_docs', copied)).body[0].error,
+      (await own('POST', '_bulk_docs', { docs: [{ _attachments: file(300_000) }] })).body[0].error,
       (await own('PUT', 'with/file', large)).body.error,
       (await own('PUT', '_local/a', large)).body.error,
       (await own('PUT', 'gone', { ...large, _deleted: true })).body.error,
