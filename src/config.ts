@@ -63,6 +63,9 @@ export const limits = {
   shownFieldsMax: 1_000,
   /** Fields of one index. */
   indexFieldsMax: 32,
+  /** The budget of one merge or comparison of a document's contents, which runs in a thread. */
+  mergeTimeMsMax: 30_000,
+  mergeHeapMegabytesMax: 512,
   revisionsLimitDefault: 1_000,
   revisionsLimitMax: 1_000_000,
   /** A write takes time for each revision of its document. A much longer history would hold up a leader until it is deposed. */

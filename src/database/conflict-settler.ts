@@ -5,23 +5,29 @@
  * Every leader does this by itself, without asking others. document/resolve.ts explains why all nodes reach the same
  * result, and why that ends. The sides of a document with thousands of them are settled in parts. A conflict that the
  * rule cannot settle stays until the document changes.
+ *
+ * A tiny merge is made within its turn. A larger one leaves the turn for a thread (merge-queue.ts), and a later turn stores the
+ * result if the sides are still the same.
  */
 
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { ResolvableLeaf, ResolverRule } from '../document/resolve.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ResolvableLeaf, ResolverRule, Settlement } from '../document/resolve.ts';
 import { settleLeaves } from '../document/resolve.ts';
 import { generationMax, generationOf, type Revision } from '../document/revision.ts';
 import { addRevision, type RevisionNode } from '../document/revision-graph.ts';
 import { choicesOfSides } from '../document/text-ancestry.ts';
-import { ruleNamed } from '../document/text-rule.ts';
 import { derivedTombstone } from '../document/tree-projection.ts';
+import { yieldIfDue } from '../runtime/time-slices.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';
 import type { ApplySettings } from './apply.ts';
+import { recordOf } from './edited-revision.ts';
+import { beyondBudget, inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';
+import { gatherSides, type Sides, settleSides } from './merge-sides.ts';
 import { settle } from './placing.ts';
 import { decodeChange, type Head } from './records.ts';
 import { type DatabaseSettings, resolverIn } from './settings.ts';
-import { baseOf, resolvableLeaf } from './siblings.ts';
+import { resolvableLeaf } from './siblings.ts';
 import type { Turn } from './turn.ts';
 
 /** The greatest number of sides of one document that are settled together, and the approximate limit of their bytes. */
@@ -39,6 +45,7 @@ const owedMsMax = 100;
 const emptyBody = new TextEncoder().encode('{}');
 
 interface SettlerContext {
+  readonly name: string;
   readonly keys: DatabaseKeys;
   readonly store: Store;
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
@@ -59,6 +66,9 @@ export class ConflictSettler {
   readonly #host: SettlerHost;
   /** All conflicts up to this sequence have been handled since the rule was chosen. */
   #seen = 0;
+  /** The sides of each document whose merge has exceeded its budget. */
+  readonly #givenUp = new Map<string, readonly Revision[]>();
+  #beginnings = 0;
   #isAsked = false;
   readonly #stopping = new AbortController();
   /** The time at which the node has rested for all its merges of texts. */
@@ -79,6 +89,8 @@ export class ConflictSettler {
   /** Handles all conflicts again, because a new rule may settle others. */
   beginAnew(): void {
     this.#seen = 0;
+    this.#beginnings += 1;
+    this.#givenUp.clear();
   }
 
   async idle(): Promise<void> {
@@ -122,6 +134,9 @@ export class ConflictSettler {
 
   async #settleNew(): Promise<void> {
     const { keys, store } = this.#context;
+    const beginnings = this.#beginnings;
+    // The rule and the leader can change while a thread merges.
+    const mayGoOn = () => !this.#isStopped && beginnings === this.#beginnings && this.#host.maySettle();
     const from = after(keys.ofNumber(keyKinds.conflict, this.#seen));
     for await (const entries of store.scan(keys.range(keyKinds.conflict, from), { keysOnly: true })) {
       for (const { key } of entries) {
@@ -132,53 +147,146 @@ export class ConflictSettler {
         const sequence = numberOf(key);
         const change = store.get(keys.ofNumber(keyKinds.sequence, sequence));
         // Undefined when the document has changed since. It then comes again at a later place.
-        if (change !== undefined) await this.#settleOne(decodeChange(change).id, resolver);
+        if (change !== undefined) await this.#settleOne(decodeChange(change).id, resolver, mayGoOn);
+        if (!mayGoOn()) return;
         this.#seen = Math.max(this.#seen, sequence);
       }
     }
   }
 
-  /** A try with long texts takes a good part of a second, so other work runs between two tries. */
-  async #settleOne(id: string, rule: ResolverRule): Promise<void> {
-    for (let choice = 0; !this.#isStopped; choice++) {
-      let isOver = true;
-      await this.#host.rework(id, (turn) => {
-        const begunMs = performance.now();
-        isOver = settleInTurn(turn, id, { choice, rule }, this.#host.settings());
-        if (rule === 'text') this.#oweRest(begunMs);
-      });
-      if (isOver) return;
-      await nextTurn();
+  async #settleOne(id: string, rule: ResolverRule, mayGoOn: () => boolean): Promise<void> {
+    let attempt: Attempt = { rule, choice: 0, needed: [] };
+    for (;;) {
+      await yieldIfDue(`database:${this.#context.name}`);
+      if (!mayGoOn()) return;
+      const step = await this.#tryInTurn(id, attempt);
+      if (step.kind === 'over') return;
+      const next =
+        step.kind === 'next'
+          ? { rule, choice: attempt.choice + 1, needed: [] }
+          : await this.#tryInThread(id, attempt, step);
+      if (next === undefined) return;
+      attempt = next;
     }
+  }
+
+  async #tryInTurn(id: string, attempt: Attempt): Promise<Step> {
+    let step: Step = { kind: 'over' };
+    await this.#host.rework(id, (turn) => {
+      const head = turn.head(id);
+      // A function that decides on writes may have come while a thread was merging.
+      const isForbidden = attempt.rule !== 'last-write-wins' && this.#host.hasValidation();
+      if (head === undefined || isForbidden || this.#isGivenUp(head)) return;
+      const begunMs = performance.now();
+      step = settleInTurn(turn, head, attempt, this.#host.settings());
+      if (attempt.rule === 'text') this.#oweRest(begunMs);
+    });
+    return step;
+  }
+
+  /** Undefined when the merge has exceeded its budget. */
+  async #tryInThread(id: string, attempt: Attempt, { live, sides }: Heavy): Promise<Attempt | undefined> {
+    let begunMs = 0;
+    try {
+      if (sides === undefined) throw beyondBudget('mergeHeapMegabytesMax');
+      const result = await runJob({
+        tenant: `database:${this.#context.name}`,
+        name: 'settleSides',
+        weight: weightOf(sides),
+        signal: this.#stopping.signal,
+        input: () => {
+          begunMs = performance.now();
+          return sides;
+        },
+      });
+      if (result.kind === 'needs')
+        return { ...attempt, needed: [...sides.ancestors.keys(), ...result.revisions] };
+      if (attempt.rule === 'text') this.#oweRest(begunMs);
+      return { ...attempt, made: { sides: namesOf(sides.leaves), settlement: result } };
+    } catch (error) {
+      if (!isBeyondBudget(error)) throw error;
+      this.#givenUp.set(id, live);
+      this.#context.onBackgroundFailure(`merging the sides of the document ${JSON.stringify(id)}`, error);
+      return undefined;
+    }
+  }
+
+  /** An edit of one side hardly makes a merge easier. Fewer sides may, and a conflict with only new sides is another one. */
+  #isGivenUp(head: Head): boolean {
+    const tried = this.#givenUp.get(head.id);
+    if (tried === undefined) return false;
+    const live = new Set(liveLeavesOf(head));
+    if (live.size >= tried.length && tried.some((revision) => live.has(revision))) return true;
+    this.#givenUp.delete(head.id);
+    return false;
   }
 }
 
-/** Tries one choice of sides. Returns false if that has changed nothing, and a further choice is left. */
-function settleInTurn(
-  turn: Turn,
-  id: string,
-  { choice, rule }: { readonly choice: number; readonly rule: ResolverRule },
-  settings: ApplySettings,
-): boolean {
-  const head = turn.head(id);
-  if (head === undefined) return true;
+/** The try to settle one choice of sides, with the results that threads have given so far. */
+interface Attempt {
+  readonly rule: ResolverRule;
+  readonly choice: number;
+  /** The ancestors whose contents the merge needs. */
+  readonly needed: readonly Revision[];
+  readonly made?: { readonly sides: string; readonly settlement: Settlement };
+}
+
+/** The merge is too much for a turn. `sides` is undefined when it is too much for a thread, too. */
+interface Heavy {
+  readonly kind: 'heavy';
+  readonly live: readonly Revision[];
+  readonly sides: Sides | undefined;
+}
+
+/** `next`: this choice has changed nothing, and a further one is left. */
+type Step = { readonly kind: 'over' } | { readonly kind: 'next' } | Heavy;
+
+function settleInTurn(turn: Turn, head: Head, attempt: Attempt, settings: ApplySettings): Step {
+  const { choice, made, rule } = attempt;
   const all = someSides(turn, head);
   // A revision of the last generation cannot have a child.
-  if (all.length < 2 || all.some(({ revision }) => generationOf(revision) >= generationMax)) return true;
+  if (all.length < 2 || all.some(({ revision }) => generationOf(revision) >= generationMax))
+    return { kind: 'over' };
   const [leaves, next] = (rule === 'text' ? choicesOfSides(all) : [all]).slice(choice);
-  return leaves === undefined || settleSides(turn, head, { leaves, rule }, settings) || next === undefined;
+  // A document that has changed comes again.
+  if (leaves === undefined || (made !== undefined && made.sides !== namesOf(leaves))) return { kind: 'over' };
+  const settlement =
+    rule === 'last-write-wins'
+      ? settleLeaves(rule, { leaves, base: { kind: 'none' } }, settings.digest)
+      : (made?.settlement ?? mergeInPlace(turn, head, { leaves, rule, needed: attempt.needed }));
+  if (settlement.kind === 'heavy') return settlement;
+  const hasChanged = keepSettlement(turn, head, { leaves, settlement }, settings);
+  return { kind: hasChanged || next === undefined ? 'over' : 'next' };
+}
+
+function mergeInPlace(turn: Turn, head: Head, wanted: Parameters<typeof gatherSides>[1]): Settlement | Heavy {
+  const sides = gatherSides(head, wanted, (revision) => recordOf(turn, head, revision));
+  if (sides === undefined || weightOf(sides) > inPlaceWeightMax)
+    return { kind: 'heavy', sides, live: liveLeavesOf(head) };
+  const result = settleSides(sides);
+  if (result.kind !== 'needs') return result;
+  return mergeInPlace(turn, head, { ...wanted, needed: [...wanted.needed, ...result.revisions] });
+}
+
+function weightOf({ bytes, rule, steps }: Sides): number {
+  return bytes * (rule === 'text' ? textWeight : 1) + steps;
+}
+
+function namesOf(leaves: readonly ResolvableLeaf[]): string {
+  return leaves.map(({ revision }) => revision).join();
+}
+
+function liveLeavesOf({ graph }: Head): readonly Revision[] {
+  return graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
 }
 
 /** Returns whether the document has changed. It then comes again, if it has further sides. */
-function settleSides(
+function keepSettlement(
   turn: Turn,
   head: Head,
-  { leaves, rule }: { readonly leaves: readonly ResolvableLeaf[]; readonly rule: ResolverRule },
+  { leaves, settlement }: { readonly leaves: readonly ResolvableLeaf[]; readonly settlement: Settlement },
   settings: ApplySettings,
 ): boolean {
-  const live = leaves.map(({ revision }) => revision);
-  const base = rule === 'last-write-wins' ? ({ kind: 'none' } as const) : baseOf(turn, head, live);
-  const settlement = settleLeaves(ruleNamed(rule), { leaves, base }, settings.digest);
   if (settlement.kind === 'ended') end(turn, head, settlement.revisions, settings);
   if (settlement.kind !== 'merged') return settlement.kind === 'ended';
   const { deleted, parents, revision, stamp } = settlement.revision;

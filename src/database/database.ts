@@ -8,6 +8,7 @@ import { chapterAt, isWithin } from '../replication/chapters.ts';
 import type { Position } from '../replication/position.ts';
 import { formatPosition, namedPositions, parsePosition, resumeFrom } from '../replication/position.ts';
 import type { FeedMark } from '../replication/session-marks.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import { isLost } from '../store/changed-on-disk.ts';
 import { keyKinds } from '../store/keys.ts';
 import type { CommitOptions } from '../store/store.ts';
@@ -66,6 +67,7 @@ import { mayShowChange, mayShowPlace } from './shown-changes.ts';
 import { SizeLimit } from './size-limit.ts';
 import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
 import { readSynced } from './synced-reads.ts';
+import { TextStates, withStates } from './text-states.ts';
 import type { Transaction } from './transaction.ts';
 import type { Counters, TurnContext, TurnResult } from './turn.ts';
 import { NO_COUNTS, Turn } from './turn.ts';
@@ -217,18 +219,24 @@ export class Database {
    */
   edit(edits: readonly DocumentEdit[], options: WriteOptions = {}): Promise<EditOutcome[]> {
     if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
-    return this.#validation.write(edits, {
+    const states = new TextStates(this.name);
+    return this.#validation.write(withStates(edits, states), {
       propose: (turn, edit) => proposedByEdit(turn, edit, this.#applySettings),
       write: (judged) => this.#withinSize(judged, (fitting) => this.#writes.edit(fitting, options)),
-      settled: (ids) => this.#writes.settled?.(ids),
+      settled: (ids) =>
+        states.areWanted
+          ? states.prepare(ids).then(() => this.#writes.settled?.(ids))
+          : this.#writes.settled?.(ids),
     });
   }
 
   /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */
-  async transact({ edits, reads }: Transaction, options: WriteOptions = {}): Promise<readonly Revision[]> {
+  async transact(transaction: Transaction, options: WriteOptions = {}): Promise<readonly Revision[]> {
     const transact = this.#writes.transact?.bind(this.#writes);
     if (transact === undefined) throw failure('bad_request', 'A transaction needs a single-leader database.');
-    // One round is enough, unless a design document changes in between.
+    const states = new TextStates(this.name);
+    const [edits, reads] = [withStates(transaction.edits, states), transaction.reads];
+    // One round is enough, unless a design document changes in between, or a text needs its state.
     for (let isAgain = false; ; isAgain = true) {
       if (isAgain || this.hasValidation) await this.#writes.settled?.(edits.map(({ id }) => id));
       const { judged, refusal } = await this.#validation.judgeAll(edits, (turn, edit) =>
@@ -236,6 +244,11 @@ export class Database {
       );
       const write = () => transact({ edits: judged, reads }, options);
       const outcome = await (this.#sizeFor(edits[0]?.author)?.all(judged, write) ?? write());
+      // Without the states, a transaction cannot tell whether it was made before.
+      if (outcome.kind !== 'written' && states.areWanted) {
+        await states.prepare(edits.map(({ id }) => id));
+        continue;
+      }
       if (outcome.kind === 'failed') throw outcome.error;
       if (outcome.kind !== 'unjudged') return outcome.revisions;
       // A conflict goes before a refusal, because the client may write something else once it has read again.
@@ -249,10 +262,15 @@ export class Database {
   }
 
   /** The error with which functions of design documents would refuse this edit now. The edit is not made. */
-  refusalOf(edit: DocumentEdit): Promise<TercetError | undefined> {
-    return this.#validation.refusalOf(edit, (turn, proposed) =>
-      proposedByEdit(turn, proposed, this.#applySettings),
-    );
+  async refusalOf(edit: DocumentEdit): Promise<TercetError | undefined> {
+    const states = new TextStates(this.name);
+    for (;;) {
+      const refusal = await this.#validation.refusalOf<DocumentEdit>({ ...edit, states }, (turn, proposed) =>
+        proposedByEdit(turn, proposed, this.#applySettings),
+      );
+      if (!states.areWanted) return refusal ?? states.refusal;
+      await states.prepare([edit.id]);
+    }
   }
 
   /** `new_edits: false`: joins revisions that were made elsewhere. Returns only the failures. */
@@ -580,9 +598,9 @@ export class Database {
   }
 
   /** Undefined when the document does not exist or is deleted. */
-  explainConflict(id: string): ExplainedConflict | undefined {
+  explainConflict(id: string, tenant: Tenant): Promise<ExplainedConflict | undefined> {
     this.#mustExist();
-    return explainConflict(this.#context, id);
+    return explainConflict(this.#context, id, tenant);
   }
 
   history(id: string, limit: number): History | undefined {

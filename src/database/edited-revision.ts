@@ -14,15 +14,17 @@
  */
 
 import type { AttachmentStub } from '../document/document.ts';
-import { withState } from '../document/live-text.ts';
 import type { Digest, Revision } from '../document/revision.ts';
 import { deriveRevision, generationMax, generationOf } from '../document/revision.ts';
 import { nodeOf } from '../document/revision-graph.ts';
 import { latestLeavesOf } from '../document/revision-path.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors.ts';
+import { doJob } from './merge-jobs.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from './model.ts';
 import type { BodyRecord, Head } from './records.ts';
+import { isTextEdit } from './text-states.ts';
 import type { Turn } from './turn.ts';
+import { unjudgedError } from './unjudged.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
 const RESURRECTIONS_MAX = 16;
@@ -76,9 +78,12 @@ export function editedRevision(
   const { deleted, idempotencyKey } = edit;
   // An edit with a key makes the same revision on every node.
   const writer = mergesText ? `${base} ${idempotencyKey ?? turn.node}` : undefined;
-  const body = deleted
-    ? edit.body
-    : withState(edit.body, before?.body, { digest, always: mergesText, writer });
+  const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
+  const body =
+    deleted || !isTextEdit(text)
+      ? edit.body
+      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ?? doJob({ name: 'withState', input: text }));
+  if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'made', revision, parents, stubs, body };
@@ -111,6 +116,7 @@ export function repeatedEdit(
   for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
     if (base !== undefined && nodeOf(graph, base) === undefined) continue;
     const made = editedRevision(turn, head, { edit, base }, settings);
+    if (made.kind === 'failed' && made.error === unjudgedError) return { ...made, id: edit.id };
     if (made.kind === 'failed' || nodeOf(graph, made.revision) === undefined) continue;
     const { revision } = made;
     const lives = latestLeavesOf(graph, revision).some(

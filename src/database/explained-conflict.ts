@@ -1,22 +1,20 @@
 /** Explains a conflict: the common ancestor of its sides, their authors, and the differences between them. */
 
-import { type Difference, differences } from '../document/differences.ts';
-import type { AttachmentStub } from '../document/document.ts';
-import { readJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
 import { commonAncestor } from '../document/resolve.ts';
 import type { Revision } from '../document/revision.ts';
 import { nodeOf } from '../document/revision-graph.ts';
 import type { Stamp } from '../document/stamp.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import { keyKinds } from '../store/keys.ts';
+import { runJob } from './merge-queue.ts';
 import type { DocumentContext } from './reads.ts';
 import { type BodyRecord, decodeBody, decodeHead, type Head } from './records.ts';
+import type { ComparedSides } from './shown-differences.ts';
 
 /** The number of sides that are examined, the winner first. */
 const sidesMax = 100;
 /** The limit for the bodies of all sides together, because all are in memory at once. */
 const comparedBytesMax = 16_000_000;
-const differencesMax = 100;
 
 export interface ConflictSide {
   readonly revision: Revision;
@@ -33,59 +31,63 @@ export interface ExplainedConflict {
   readonly sides: readonly ConflictSide[];
   /** The number of all sides. */
   readonly count: number;
-  /** The fields in which the compared sides differ, in their order. */
-  readonly fields: readonly Difference[];
-  /** The attachments in which the compared sides differ, by name. */
-  readonly attachments: readonly Difference[];
-  /** Whether there are more differences than these. */
-  readonly isCut: boolean;
+  /** The differences between the compared sides; see shown-differences.ts. */
+  readonly differences: string;
   /** The parents of the winner, if it is a merge. */
   readonly mergedFrom: readonly Revision[];
 }
 
-interface Compared {
-  readonly body: JsonObject;
-  readonly attachments: JsonObject;
+interface Found {
+  readonly conflict: Omit<ExplainedConflict, 'differences'>;
+  readonly compared: ComparedSides;
 }
 
-const nothing: Compared = { body: {}, attachments: {} };
-
 /** Undefined when the document does not exist or is deleted. */
-export function explainConflict(context: DocumentContext, id: string): ExplainedConflict | undefined {
+export async function explainConflict(
+  context: DocumentContext,
+  id: string,
+  tenant: Tenant,
+): Promise<ExplainedConflict | undefined> {
+  const weight = weightOf(findSides(context, id));
+  let conflict: Found['conflict'] | undefined;
+  // The sides are read again at the job's turn, so that waiting requests do not keep them in memory.
+  const input = () => {
+    const found = findSides(context, id);
+    conflict = found?.conflict;
+    return found?.compared ?? { ancestor: undefined, sides: [] };
+  };
+  const differences = await runJob({ tenant, name: 'showDifferences', weight, input });
+  return conflict && { ...conflict, differences };
+}
+
+function weightOf(found: Found | undefined): number {
+  const { ancestor, sides = [] } = found?.compared ?? {};
+  return [...sides, ...(ancestor ? [ancestor] : [])].reduce(
+    (sum, { attachments, body }) => sum + body.length + attachments.length * 100,
+    0,
+  );
+}
+
+function findSides(context: DocumentContext, id: string): Found | undefined {
   const record = context.store.get(context.keys.ofText(keyKinds.head, id));
   const head = record && decodeHead(id, record);
   if (head === undefined || head.deleted) return undefined;
   const live = head.graph.leaves.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
   const shown = live.slice(0, sidesMax);
   const sides: ConflictSide[] = [];
-  const compared: Compared[] = [];
+  const compared: BodyRecord[] = [];
   let bytes = 0;
   for (const revision of shown) {
     const kept = recordIn(context, head, revision);
     bytes += kept?.body.length ?? 0;
     const isCompared = kept !== undefined && (bytes <= comparedBytesMax || compared.length === 0);
-    if (isCompared) compared.push(comparable(kept));
+    if (isCompared) compared.push(contentOf(kept));
     sides.push({ revision, stamp: kept?.stamp, isCompared });
   }
   const common = shown.length > 1 ? commonAncestor(head.graph, shown) : 'none';
   const base = common === 'none' || common === 'stemmed' ? undefined : recordIn(context, head, common);
-  const before = base === undefined ? nothing : comparable(base);
-  const fields = upTo(
-    differencesMax,
-    differences(
-      before.body,
-      compared.map(({ body }) => body),
-    ),
-  );
-  const files = upTo(
-    differencesMax,
-    differences(
-      before.attachments,
-      compared.map(({ attachments }) => attachments),
-    ),
-  );
   const parents = nodeOf(head.graph, head.winner)?.parents ?? [];
-  return {
+  const conflict = {
     winner: head.winner,
     sides,
     count: live.length,
@@ -93,11 +95,9 @@ export function explainConflict(context: DocumentContext, id: string): Explained
       common === 'none' || common === 'stemmed'
         ? undefined
         : { revision: common, isKept: base !== undefined },
-    fields: fields.items,
-    attachments: files.items,
-    isCut: fields.isCut || files.isCut,
     mergedFrom: parents.length > 1 ? parents : [],
   };
+  return { conflict, compared: { ancestor: base && contentOf(base), sides: compared } };
 }
 
 export function recordIn(
@@ -111,19 +111,7 @@ export function recordIn(
   return record && decodeBody(record);
 }
 
-function comparable({ attachments, body }: BodyRecord): Compared {
-  return { body: readJsonText(body) as JsonObject, attachments: digestsOf(attachments) };
-}
-
-function digestsOf(attachments: readonly AttachmentStub[]): JsonObject {
-  return Object.fromEntries(attachments.map(({ digest, name }) => [name, digest]));
-}
-
-function upTo<Item>(max: number, items: Iterable<Item>): { readonly items: Item[]; readonly isCut: boolean } {
-  const taken: Item[] = [];
-  for (const item of items) {
-    if (taken.length === max) return { items: taken, isCut: true };
-    taken.push(item);
-  }
-  return { items: taken, isCut: false };
+/** A head also has its graph, which a thread does not need. */
+function contentOf({ attachments, body }: BodyRecord): BodyRecord {
+  return { attachments, body };
 }

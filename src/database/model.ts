@@ -5,6 +5,7 @@ import type { Revision } from '../document/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import type { TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
+import type { TextStates } from './text-states.ts';
 
 /** One stored revision of a document. */
 export interface DocumentRevision {
@@ -137,6 +138,8 @@ export interface DocumentEdit extends JudgedWrite {
    * edited-revision.ts.
    */
   readonly idempotencyKey?: string | undefined;
+  /** Set by the database, which writes the edit again when its turn has left the state of its text to a thread. */
+  readonly states?: TextStates | undefined;
 }
 
 export type EditOutcome =

@@ -114,9 +114,7 @@ export function withState(
   before: Uint8Array | undefined,
   { always, digest, writer }: KeptTexts,
 ): Uint8Array {
-  if (!always && (before === undefined || !mentions(before, stateName))) return edited;
-  if (always && !mentions(edited, textName) && (before === undefined || !mentions(before, textName)))
-    return edited;
+  if (!mayGetState(edited, before, always)) return edited;
   const body = readJsonText(edited) as JsonObject;
   const parent = before === undefined ? {} : (readJsonText(before) as JsonObject);
   // A client takes the state away with `null`.
@@ -134,6 +132,18 @@ export function withState(
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   changeText(doc, plainTextOf(body), digest, doc.store.clients.size === 0 ? undefined : writer);
   return encoder.encode(canonicalJson({ ...body, [stateMember]: storedText(doc).yjs }, depthMax));
+}
+
+/** False when {@link withState} certainly leaves the edit as it is. */
+export function mayGetState(
+  edited: Uint8Array,
+  before: Uint8Array | undefined,
+  always: boolean,
+  has = mentions,
+): boolean {
+  return (
+    (always && has(edited, textName)) || (before !== undefined && has(before, always ? textName : stateName))
+  );
 }
 
 /** Whether the body may have a text of this name. This is much faster than parsing it. */

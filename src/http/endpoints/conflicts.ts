@@ -14,9 +14,7 @@ import type { ConflictRow } from '../../database/conflict-list.ts';
 import type { Database } from '../../database/database.ts';
 import type { ExplainedConflict } from '../../database/explained-conflict.ts';
 import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
-import type { Difference, FieldValue } from '../../document/differences.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { writeFieldPath } from '../../document/field-paths.ts';
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/revision.ts';
 import { authorOf, type Stamp } from '../../document/stamp.ts';
@@ -45,8 +43,6 @@ import { fetchMissing } from '../request/roaming.ts';
 
 const rowsDefault = 100;
 const rowsMax = 1_000;
-/** Most characters of a value that an explanation shows. */
-const valueCharactersMax = 1_000;
 
 // --- finding
 
@@ -70,9 +66,9 @@ function rowOf({ count: sideCount, id, sides }: ConflictRow) {
 // --- looking
 
 /** Shows parts of several revisions, and so needs the right to list documents. @throws TercetError `not_found`, `forbidden` */
-export function explainConflict(exchange: Exchange, database: Database, id: string): void {
+export async function explainConflict(exchange: Exchange, database: Database, id: string): Promise<void> {
   requireDatabaseLevel(exchange, database, 'list');
-  const found = database.explainConflict(id);
+  const found = await database.explainConflict(id, exchange.tenant);
   if (found === undefined)
     throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
   const { ancestor, mergedFrom, sides, winner } = found;
@@ -89,19 +85,10 @@ export function explainConflict(exchange: Exchange, database: Database, id: stri
       ...(!isCompared && { too_long: true }),
     })),
     ...(found.count > sides.length && { side_count: found.count }),
-    differences: found.fields.map((difference) => ({
-      field: writeFieldPath(difference.path),
-      ...shownDifference(difference),
-    })),
-    ...(found.attachments.length > 0 && {
-      attachments: found.attachments.map((difference) => ({
-        name: difference.path[0],
-        ...shownDifference(difference),
-      })),
-    }),
-    ...(found.isCut && { more_differences: true }),
   };
-  sendBytes(exchange, 200, 'application/json', Buffer.from(`${writeJsonText(shown)}\n`));
+  // The members of both objects in one.
+  const text = `${writeJsonText(shown).slice(0, -1)},${found.differences.slice(1)}\n`;
+  sendBytes(exchange, 200, 'application/json', Buffer.from(text));
 }
 
 export function shownOrigin({ services }: Exchange, stamp: Stamp) {
@@ -123,17 +110,6 @@ function ruleOf({ sides }: ExplainedConflict): string {
   return first === second
     ? 'Both sides have as many edits. The revision with the higher digest wins.'
     : 'The side with more edits wins.';
-}
-
-function shownDifference({ before, values }: Difference) {
-  return { ancestor: shownValue(before), sides: values.map(shownValue) };
-}
-
-/** The result has no members if the field is missing. */
-function shownValue(field: FieldValue): object {
-  if (field.kind === 'missing') return {};
-  const { length } = writeJsonText(field.value);
-  return length > valueCharactersMax ? { characters: length } : { value: field.value };
 }
 
 // --- settling

@@ -1,0 +1,84 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type Harness, openHarness, type TestNode } from './harness.ts';
+import { holdMsMax, type MainThreadProbe, openMainThreadProbe, probeMissing } from './main-thread.ts';
+import { createDatabase } from './single-leader-cluster.ts';
+
+let harness: Harness;
+let probe: MainThreadProbe;
+let node: TestNode;
+
+async function send(method: string, path: string, body?: object) {
+  const headers = { 'Content-Type': 'application/json' };
+  const answer = await fetch(`${node.url}/${path}`, {
+    method,
+    headers,
+    body: body ? JSON.stringify(body) : null,
+  });
+  return { status: answer.status, json: JSON.parse(await answer.text()) };
+}
+
+/** A text in which the people with these letters have each changed another tenth of the lines. */
+function textOf(lines: number, changedBy = ''): string {
+  const line = (at: number) => `${changedBy.includes('a----b----'[at % 10]!) ? 'new' : 'line'} ${at}\n`;
+  return Array.from({ length: lines }, (_, at) => line(at)).join('');
+}
+
+async function makeConflict(database: string, ancestor: object, sides: readonly object[]): Promise<void> {
+  const root = '0'.repeat(32);
+  const paths = [[root], ...sides.map((_, at) => [String(at + 1).padStart(32, '0'), root])];
+  for (const [at, body] of [ancestor, ...sides].entries()) {
+    const _revisions = { start: paths[at]!.length, ids: paths[at] };
+    const docs = [{ ...body, _id: 'plan', _rev: `${_revisions.start}-${paths[at]![0]}`, _revisions }];
+    expect((await send('POST', `${database}/_bulk_docs`, { new_edits: false, docs })).json).toEqual([]);
+  }
+}
+
+async function settleBy(resolver: string, database: string): Promise<void> {
+  await send('PUT', `${database}/_replication`, { resolver });
+  const open = async () => (await send('GET', `${database}/_conflicts`)).json.total;
+  await expect.poll(open, { timeout: 50_000 }).toBe(0);
+}
+
+async function expectNoHold(work: () => Promise<unknown>): Promise<void> {
+  const heldMs = await probe.longestHoldMs([node], work);
+  expect(heldMs).toBeLessThan(holdMsMax);
+}
+
+// skip: the probe reads the processor time of a thread from /proc.
+describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 }, () => {
+  beforeAll(async () => {
+    harness = openHarness();
+    probe = await openMainThreadProbe(harness);
+    node = await harness.startNode({ environment: probe.environment });
+  }, 60_000);
+  afterAll(() => harness.close());
+
+  test('while a node merges long texts', async () => {
+    await createDatabase([node], 'texts', 'strategy=multi-leader');
+    const [before, a, b, both] = ['', 'a', 'b', 'ab'].map((by) => ({ text: textOf(10_000, by) }));
+    await makeConflict('texts', before!, [a!, b!]);
+    await expectNoHold(() => settleBy('text', 'texts'));
+    expect((await send('GET', 'texts/plan')).json.text).toBe(both!.text);
+  });
+
+  test('while a node explains and merges sides with many fields', async () => {
+    await createDatabase([node], 'fields', 'strategy=multi-leader');
+    const many = Object.fromEntries(Array.from({ length: 30_000 }, (_, at) => [`f${at}`, at]));
+    const sides = [{ a: 1 }, { b: 2 }].map((own) => ({ in: { ...many, ...own } }));
+    await makeConflict('fields', { in: many }, sides);
+    await expectNoHold(async () => {
+      const { differences } = (await send('GET', 'fields/plan?explain_conflicts=true')).json;
+      expect(differences).toMatchObject([{ field: 'in.a' }, { field: 'in.b' }]);
+    });
+    await expectNoHold(() => settleBy('merge', 'fields'));
+    expect((await send('GET', 'fields/plan')).json.in).toMatchObject({ a: 1, b: 2, f7: 7 });
+  });
+
+  test('while a client writes over a long text with a state', async () => {
+    await createDatabase([node], 'over', 'strategy=multi-leader&resolver=text');
+    const { rev } = (await send('PUT', 'over/plan', { text: textOf(40_000) })).json;
+    const text = textOf(40_000, 'ab');
+    await expectNoHold(() => send('PUT', 'over/plan', { _rev: rev, text }));
+    expect((await send('GET', 'over/plan')).json).toMatchObject({ text, yjs: expect.any(String) });
+  });
+});
