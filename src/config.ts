@@ -21,6 +21,10 @@ export const limits = {
    * The memory for the bodies of all requests together. At least one body of the largest size fits; small bodies are not counted.
    */
   bodyMemoryBytesMax: 128_000_000,
+  /** The memory for the values that all JSON bodies become when they are parsed. A node gives at most half of its heap. */
+  parsedMemoryBytesMax: 1_000_000_000,
+  /** The size of a body, also after decompression, whose sender is not known to have the right to the route. */
+  strangerBodyBytesMax: 65_536,
   /**
    * The memory for answers that wait for clients to read them, all together. Beyond it, the client that has read nothing for
    * longest is cut off.
@@ -87,6 +91,7 @@ export const adjustableLimits = [
   'requestBodyBytesMax',
   'attachedBodyBytesMax',
   'bodyMemoryBytesMax',
+  'parsedMemoryBytesMax',
   'answerMemoryBytesMax',
   'answerTimeMsMax',
   'attachmentBytesMax',

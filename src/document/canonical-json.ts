@@ -10,6 +10,7 @@
 
 import { badRequest } from '../errors.ts';
 import { ExactNumber } from './exact-number.ts';
+import { namesInOrder } from './json-reader.ts';
 
 /**
  * The canonical text of a value of readJsonText.
@@ -44,7 +45,9 @@ export function canonicalMembers(
 }
 
 /** The approximate number of characters that are written at once, which takes a few milliseconds. */
-const partLength = 262_144;
+const partLength = 65_536;
+/** Names that are sorted at once. */
+const sortedAtOnce = 4_096;
 
 /** Whether the canonical text of a value should be made in parts. */
 export function isLong(value: unknown): boolean {
@@ -52,7 +55,7 @@ export function isLong(value: unknown): boolean {
 }
 
 /**
- * The text of {@link canonicalMembers} in parts, so that other work can run in between.
+ * The text of {@link canonicalMembers} in parts, so that other work can run in between. A part may be empty.
  * @throws TercetError as canonicalJson, possibly after some parts
  */
 export function* canonicalParts(
@@ -60,31 +63,72 @@ export function* canonicalParts(
   names: readonly string[],
   depthMax: number,
 ): Generator<string, void, void> {
-  let before = '{';
-  for (const name of sorted(names)) {
-    yield `${before}${JSON.stringify(name)}:`;
-    yield* partsOf(object[name], depthMax - 1);
+  let text = '{';
+  let before = '';
+  for (const name of yield* sortInSteps(names)) {
+    const member = object[name];
+    if (name.length > partLength || isLong(member)) {
+      yield text + before;
+      yield* partsOf(name, 0);
+      yield ':';
+      yield* partsOf(member, depthMax - 1);
+      text = '';
+    } else text += `${before}${JSON.stringify(name)}:${canonicalJson(member, depthMax - 1)}`;
     before = ',';
+    if (text.length < partLength) continue;
+    yield text;
+    text = '';
   }
-  yield before === '{' ? '{}' : '}';
+  yield `${text}}`;
 }
 
 function* partsOf(value: unknown, depthLeft: number): Generator<string, void, void> {
-  if (typeof value !== 'object' || value === null || !isLong(value)) {
-    yield canonicalJson(value, depthLeft);
-  } else if (Array.isArray(value)) {
-    if (depthLeft <= 0) throw nestedTooDeeply();
-    let before = '[';
-    for (const item of value) {
-      yield before;
-      yield* partsOf(item, depthLeft - 1);
-      before = ',';
-    }
-    yield ']';
-  } else {
-    if (depthLeft <= 0) throw nestedTooDeeply();
-    yield* canonicalParts(value as Readonly<Record<string, unknown>>, Object.keys(value), depthLeft);
+  if (!isLong(value) || value instanceof ExactNumber) yield canonicalJson(value, depthLeft);
+  else if (typeof value === 'string') yield* stringParts(value);
+  else if (depthLeft <= 0) throw nestedTooDeeply();
+  else if (Array.isArray(value)) yield* arrayParts(value, depthLeft);
+  else yield* canonicalParts(value as Record<string, unknown>, namesInOrder(value as object), depthLeft);
+}
+
+function* stringParts(text: string): Generator<string, void, void> {
+  yield '"';
+  for (let from = 0, until = 0; from < text.length; from = until) {
+    until = from + partLength;
+    // The halves of a surrogate pair would be written as escapes if they were parted.
+    if ((text.codePointAt(until - 1) ?? 0) > 0xffff) until += 1;
+    yield JSON.stringify(text.slice(from, until)).slice(1, -1);
   }
+  yield '"';
+}
+
+/** Short items are written together, as many as make a part. */
+function* arrayParts(items: readonly unknown[], depthLeft: number): Generator<string, void, void> {
+  for (let from = 0, until = 0; from < items.length; from = until) {
+    let left = partLength;
+    for (; until < items.length; until += 1) {
+      left = lengthLeft(items[until], left - 1);
+      if (left < 0) break;
+    }
+    yield from === 0 ? '[' : ',';
+    if (until > from) yield canonicalJson(items.slice(from, until), depthLeft).slice(1, -1);
+    else yield* partsOf(items[until++], depthLeft - 1);
+  }
+  yield ']';
+}
+
+/** A merge sort that yields empty parts, because a million names take a second. */
+function* sortInSteps(names: readonly string[]): Generator<string, readonly string[], void> {
+  if (names.length <= sortedAtOnce) return sorted(names);
+  const first = yield* sortInSteps(names.slice(0, names.length >> 1));
+  yield '';
+  const second = yield* sortInSteps(names.slice(first.length));
+  const merged: string[] = [];
+  for (let a = 0, b = 0; a + b < names.length; ) {
+    const isFirst = b === second.length || (a < first.length && first[a]! < second[b]!);
+    merged.push(isFirst ? first[a++]! : second[b++]!);
+    if (merged.length % sortedAtOnce === 0) yield '';
+  }
+  return merged;
 }
 
 /** Subtracts the approximate length of a value's text from `length`. Stops early when nothing is left. */
@@ -92,7 +136,7 @@ function lengthLeft(value: unknown, length: number): number {
   if (typeof value === 'string') return length - value.length;
   if (typeof value !== 'object' || value === null) return length - 4;
   if (value instanceof ExactNumber) return length - value.text.length;
-  let left = length;
+  let left = length - 4;
   if (Array.isArray(value)) {
     for (const item of value) {
       left = lengthLeft(item, left - 1);
@@ -100,7 +144,7 @@ function lengthLeft(value: unknown, length: number): number {
     }
     return left;
   }
-  for (const name of Object.keys(value)) {
+  for (const name of namesInOrder(value)) {
     left = lengthLeft((value as Record<string, unknown>)[name], left - name.length - 4);
     if (left < 0) return left;
   }

@@ -12,6 +12,7 @@ import { failure } from '../errors.ts';
 import { parseAttachments } from './attachment-input.ts';
 import { canonicalJson, canonicalMembers } from './canonical-json.ts';
 import { withFieldsInOrder } from './index-definition.ts';
+import { namesInOrder } from './json-reader.ts';
 import { isJsonObject, type JsonObject, utf8Length } from './json-values.ts';
 import { parseRevision, type Revision, revisionOf } from './revision.ts';
 import { type Stamp, stampFrom } from './stamp.ts';
@@ -103,7 +104,7 @@ const encoder = new TextEncoder();
 
 /** The names of the members that form the body of a document. */
 export function bodyNames(document: JsonObject): string[] {
-  return Object.keys(document).filter(isOfBody);
+  return namesInOrder(document).filter(isOfBody);
 }
 
 function isOfBody(name: string): boolean {
@@ -117,7 +118,8 @@ function isOfBody(name: string): boolean {
  */
 export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?: Uint8Array): ParsedDocument {
   if (!isJsonObject(value)) throw failure('bad_request', 'Document must be a JSON object');
-  const names = Object.keys(value);
+  // A long document may have a million names, which its reader has listed already.
+  const names = madeBody === undefined ? Object.keys(value) : namesInOrder(value);
   const special = names.filter((name) => !isOfBody(name));
   if (special.length === 0) return withoutSpecialMembers(value, limits.depthMax, madeBody);
   let id: string | undefined;

@@ -81,6 +81,11 @@ export function namesInOrder(object: object): readonly string[] {
   return orders.get(object) ?? Object.keys(object);
 }
 
+/** Gives {@link namesInOrder} the names of an object that was read in parts. */
+export function keepOrder(object: object, names: readonly string[]): void {
+  orders.set(object, names);
+}
+
 export class JsonReader {
   readonly #text: string;
   readonly #place: (index: number) => string;
@@ -136,8 +141,11 @@ export class JsonReader {
       this.#skipSpace();
     } while (this.#take(','));
     if (!this.#take('}')) throw this.#unexpected('where a comma or } should follow', start);
-    if (isReordered) orders.set(object, [...new Set(names)]);
-    return object;
+    // V8 turns an object that grows member by member into a hash table. Its copy needs a fraction of that memory.
+    const whole =
+      names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
+    if (isReordered) orders.set(whole, [...new Set(names)]);
+    return whole;
   }
 
   #array(): unknown[] {
@@ -154,7 +162,8 @@ export class JsonReader {
       this.#skipSpace();
     } while (this.#take(','));
     if (!this.#take(']')) throw this.#unexpected('where a comma or ] should follow', start);
-    return items;
+    // An array that has grown keeps room for more items, and its copy does not.
+    return items.slice();
   }
 
   #string(): string {

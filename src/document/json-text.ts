@@ -43,7 +43,7 @@ export function readJsonText(
   bytes: Uint8Array,
   { charset, depthMax, ordered, place }: JsonRules = {},
 ): unknown {
-  const { isUtf8, text } = decodeText(bytes, charset);
+  const { isUtf8, text } = decodeText(bytes, charset, place);
   if (needsCare(isUtf8 ? bytes : encoder.encode(text), text, depthMax))
     return new JsonReader(text, place).read();
   let value: unknown;

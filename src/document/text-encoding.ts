@@ -23,13 +23,24 @@ export interface DecodedText {
 /**
  * @param charset the encoding that the sender names. UTF-8 is tried first, because many tools name another encoding and
  * send UTF-8
+ * @param place describes a position for the error message; needed when the text is a part of a longer one
  * @throws EncodingFault which names the first byte that is not UTF-8
  */
-export function decodeText(bytes: Uint8Array, charset?: string): DecodedText {
+export function decodeText(
+  bytes: Uint8Array,
+  charset?: string,
+  place?: (index: number) => string,
+): DecodedText {
   // ASCII text in UTF-16 is also valid UTF-8: the same letters with zeros between them. So a named UTF-16 is used at once.
-  const isWide = charset !== undefined && /^utf-?16/i.test(charset);
-  const text = isWide ? undefined : asUtf8(bytes);
-  return text === undefined ? { text: decodeOther(bytes, charset), isUtf8: false } : { text, isUtf8: true };
+  const text = isWide(charset) ? undefined : asUtf8(bytes);
+  if (text !== undefined) return { text, isUtf8: true };
+  const encoding = otherEncoding(bytes, charset);
+  if (encoding === undefined) throw new EncodingFault(foreignByte(bytes, place));
+  return { text: [...decodeParts(encoding, bytes, bytes.length)].join(''), isUtf8: false };
+}
+
+export function isWide(charset = ''): boolean {
+  return /^utf-?16/i.test(charset);
 }
 
 function asUtf8(bytes: Uint8Array): string | undefined {
@@ -41,11 +52,9 @@ function asUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-function decodeOther(bytes: Uint8Array, charset: string | undefined): string {
-  const marked = markedEncoding(bytes);
-  if (marked !== undefined) return decodeAs(marked, bytes);
-  if (charset !== undefined && !/^utf-?8$/i.test(charset)) return decodeAs(charset, bytes);
-  throw new EncodingFault(foreignByte(bytes));
+/** The encoding of a text that is not UTF-8, if its mark or its sender names one. */
+export function otherEncoding(bytes: Uint8Array, charset: string | undefined): string | undefined {
+  return markedEncoding(bytes) ?? (/^utf-?8$/i.test(charset ?? '') ? undefined : charset);
 }
 
 /** The encoding that a byte-order mark of UTF-16 at the start names. */
@@ -54,11 +63,16 @@ export function markedEncoding([first, second]: Uint8Array): 'utf-16le' | 'utf-1
   return first === 0xfe && second === 0xff ? 'utf-16be' : undefined;
 }
 
-function decodeAs(encoding: string, bytes: Uint8Array): string {
+/** Decodes `partBytes` at a time. @throws EncodingFault */
+export function* decodeParts(encoding: string, bytes: Uint8Array, partBytes: number): Generator<string> {
   try {
     const decoder = new TextDecoder(encoding, { fatal: true });
-    // By Latin-1, browsers and most other programs mean Windows-1252.
-    return decoder.encoding === 'windows-1252' ? fromWindows(bytes) : decoder.decode(bytes);
+    for (let at = 0; at < bytes.length; at += partBytes) {
+      const part = bytes.subarray(at, at + partBytes);
+      const stream = at + partBytes < bytes.length;
+      // By Latin-1, browsers and most other programs mean Windows-1252.
+      yield decoder.encoding === 'windows-1252' ? fromWindows(part) : decoder.decode(part, { stream });
+    }
   } catch (cause) {
     // RangeError: no decoder has this name. TypeError: the bytes are not in this encoding.
     const why =
@@ -68,7 +82,7 @@ function decodeAs(encoding: string, bytes: Uint8Array): string {
 }
 
 /** For example `line 3, column 12: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é")`. */
-function foreignByte(bytes: Uint8Array): string {
+function foreignByte(bytes: Uint8Array, place?: (index: number) => string): string {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
   let at = 0;
   for (let index = text.indexOf('\ufffd'); index >= 0; index = text.indexOf('\ufffd', index + 1)) {
@@ -77,7 +91,7 @@ function foreignByte(bytes: Uint8Array): string {
     ).length;
     // The text may contain the replacement character itself, which is no fault.
     const isWritten = bytes[at] === 0xef && bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd;
-    if (!isWritten) return describeByte(bytes, at, placeIn(text, index));
+    if (!isWritten) return describeByte(bytes, at, place?.(index) ?? placeIn(text, index));
     at += 3;
   }
   throw new Error('invariant broken: text that is not UTF-8 has a byte that is none');

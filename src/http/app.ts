@@ -9,6 +9,7 @@
 
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
+import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors.ts';
 import type { AcceptPeer, Services } from '../services/services.ts';
 import { createBodyWatch } from './exchange/body.ts';
@@ -56,6 +57,9 @@ export function createApp(services: Services): App {
   const { limits } = services.http;
   const bodies = createBodyWatch(limits);
   const bodyMemory = new BodyMemory(Math.max(limits.bodyMemoryBytesMax, limits.requestBodyBytesMax));
+  // Values live on the heap, and a process whose heap is full ends.
+  const parsedBytesMax = Math.min(limits.parsedMemoryBytesMax, getHeapStatistics().heap_size_limit / 2);
+  const parsedMemory = new BodyMemory(parsedBytesMax, 'parsedMemoryBytesMax');
   const answers = new AnswerMemory({
     // The largest document always has room, whatever the limit.
     bytesMax: Math.max(heldShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
@@ -75,6 +79,7 @@ export function createApp(services: Services): App {
     grants: new Grants(services),
     bodies,
     bodyMemory,
+    parsedMemory,
     answers,
     forwarder,
     compressors: new Compressors(),

@@ -542,6 +542,7 @@ export interface HttpLimits {
   readonly requestBodyBytesMax: number;
   readonly attachedBodyBytesMax: number;
   readonly bodyMemoryBytesMax: number;
+  readonly parsedMemoryBytesMax: number;
   readonly attachmentBytesMax: number;
   readonly jsonDepthMax: number;
   readonly touchedRevisionsMax: number;

@@ -98,8 +98,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   query: ['document'],
   functions: ['document', 'runtime', 'database', 'services', 'query'],
   collaborate: ['document', 'runtime', 'database', 'services', 'access', 'peers'],
-  'http/input': ['document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
-  'http/memory': [],
+  'http/input': ['runtime', 'document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
+  'http/memory': ['runtime'],
   'http/exchange': [
     'replication',
     'runtime',

@@ -57,7 +57,8 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uin
     ?.ids?.length;
   if (!exchange.principal.isAdmin && (ancestors ?? 0) > limits.documentRevisionsMax) throw tooManyRevisions();
   const parsed = parseDocument(value, documentLimits, madeBody);
-  if (parsed.body.length > documentBytesMax) throw failure('document_too_large', parsed.id);
+  if (parsed.body.length > documentBytesMax)
+    throw failure('document_too_large', parsed.id, { limit: 'documentBytesMax' });
   return parsed;
 }
 

@@ -8,13 +8,11 @@ import { bodyNames } from '../../document/document.ts';
 import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
 import { TercetError } from '../../errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { afterRow, nextTurn } from '../input/turns.ts';
 
 /** Shorter requests have no long documents. */
 const requestBytesMin = 262_144;
-/** Characters that are encoded at once. */
-const encodedLength = 262_144;
 
 /** Undefined: the parser makes the body of this document itself. */
 export function longBody(exchange: Exchange, value: unknown): Promise<Uint8Array | undefined> | undefined {
@@ -22,32 +20,31 @@ export function longBody(exchange: Exchange, value: unknown): Promise<Uint8Array
   const isShort =
     Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
   if (isShort || !isJsonObject(value) || !isLong(value)) return undefined;
-  return makeBody(value, exchange.services.http.limits.jsonDepthMax);
+  return makeBody(exchange, value);
 }
 
-async function makeBody(document: JsonObject, depthMax: number): Promise<Uint8Array | undefined> {
+/** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
+async function makeBody(
+  { services, tenant }: Exchange,
+  document: JsonObject,
+): Promise<Uint8Array | undefined> {
+  const { documentBytesMax, jsonDepthMax } = services.http.limits;
   const pieces: Uint8Array[] = [];
-  let text = '';
-  const encode = () => {
-    pieces.push(Buffer.from(text));
-    text = '';
-  };
+  let length = 0;
   try {
-    for (const part of canonicalParts(document, bodyNames(document), depthMax)) {
-      text += part;
-      if (text.length < encodedLength) continue;
-      encode();
-      const turn = afterRow(pieces.length);
-      if (turn !== undefined) await turn;
+    for (const part of canonicalParts(document, bodyNames(document), jsonDepthMax)) {
+      pieces.push(Buffer.from(part));
+      length += pieces.at(-1)!.length;
+      if (length > documentBytesMax) break;
+      await yieldIfDue(tenant);
     }
   } catch (cause) {
     // The parser reports errors of the document, because it may refuse this document alone and not the whole request.
     if (cause instanceof TercetError) return undefined;
     throw cause;
   }
-  encode();
   const body = await joinInTurns(pieces);
   // The next step reads the whole body again.
-  await nextTurn();
+  await yieldIfDue(tenant);
   return body;
 }

@@ -2,6 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../../database/model.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requestedQueries, requestedQuery } from '../exchange/requested-queries.ts';
@@ -9,7 +10,6 @@ import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts
 import { type IdRange, narrowed } from '../input/id-range.ts';
 import { type ListQuery, listQuery } from '../input/list-query.ts';
 import type { Query } from '../input/query.ts';
-import { afterRow } from '../input/turns.ts';
 import { renderLocal } from './local-documents.ts';
 
 const designIds = { startKey: '_design/', endKey: '_design0' } as const;
@@ -113,7 +113,6 @@ function within(range: Extract<IdRange, { kind: 'range' }>, wanted: ListQuery): 
 async function writeByKeys(list: List, keys: readonly unknown[], wanted: ListQuery): Promise<void> {
   const { answer, database } = list;
   let separator = '';
-  let rows = 0;
   // Documents are read one at a time, so that many large ones are never in memory together.
   for (const key of keys) {
     const turn = answer.turn();
@@ -128,8 +127,7 @@ async function writeByKeys(list: List, keys: readonly unknown[], wanted: ListQue
       if (pending !== undefined) await pending;
     }
     if (answer.isFull) await answer.flush();
-    rows += 1;
-    const pause = afterRow(rows);
+    const pause = yieldIfDue(list.exchange.tenant);
     if (pause !== undefined) await pause;
   }
   answer.text('\n]}');

@@ -6,6 +6,7 @@ import type { OpenRevision } from '../../database/model.ts';
 import type { OpenOptions } from '../../database/reads.ts';
 import { parseRevision } from '../../document/revision.ts';
 import { failure, TercetError } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
 import {
   type DocumentView,
@@ -21,13 +22,12 @@ import {
   writeRevisionPart,
 } from '../documents/multipart-writer.ts';
 import { acceptsType } from '../exchange/accepted-types.ts';
-import { readJsonObject } from '../exchange/body.ts';
+import { readJsonObject, tooManyDocuments } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
-import { afterRow } from '../input/turns.ts';
 import { fetchMissing } from '../request/roaming.ts';
 import { documentView } from './document-reading.ts';
 
@@ -62,10 +62,14 @@ const groupBytesMax = 65_536;
 export async function readBulk(exchange: Exchange, database: Database): Promise<void> {
   const documents = member(await readJsonObject(exchange), 'docs');
   if (!Array.isArray(documents)) throw failure('bad_request', 'Missing JSON list of `docs`.');
-  if (documents.length > limits.bulkDocumentsMax)
-    throw failure('too_large', 'The request has too many documents.');
+  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocuments();
   const reading = { exchange, database, latest: flag(exchange.query, 'latest') };
-  const wanted = documents.map((item) => parseWanted(exchange, item));
+  const wanted: Wanted[] = [];
+  for (const item of documents) {
+    wanted.push(parseWanted(exchange, item));
+    const turn = yieldIfDue(exchange.tenant);
+    if (turn !== undefined) await turn;
+  }
   const kind = partsKind(exchange);
   if (kind !== undefined) await sendParts(reading, wanted, kind);
   else await sendRows(reading, wanted);
@@ -88,7 +92,11 @@ function parseWanted(exchange: Exchange, item: unknown): Wanted {
     throw failure('bad_request', '`rev` must be a string.');
   const view = documentView(exchange.query, undefined);
   if (!Array.isArray(since)) return { id, revision, view };
-  const known = since.map((text) => parseRevision(String(text))).filter((rev) => rev !== undefined);
+  if (since.length > limits.clusterRevisionsMax)
+    throw failure('bad_request', '`atts_since` has too many items.');
+  const known = since
+    .map((text) => (typeof text === 'string' ? parseRevision(text) : undefined))
+    .filter((rev) => rev !== undefined);
   return { id, revision, view: { ...view, since: known } };
 }
 
@@ -100,7 +108,7 @@ async function* lookedUp(reading: Reading, wanted: readonly Wanted[]): AsyncGene
   let moment: Reading | undefined;
   const { response, shared } = reading.exchange;
   for (const [index, one] of wanted.entries()) {
-    const turn = shared.answers.turn(response);
+    const turn = shared.answers.turn(response) ?? yieldIfDue(reading.exchange.tenant);
     if (turn !== undefined) {
       moment = undefined;
       await turn;
@@ -175,7 +183,6 @@ async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<vo
   const answer = startStream(reading.exchange);
   if (answer === undefined) return;
   let separator = '{"results":[\n';
-  let rows = 0;
   for await (const row of lookedUp(reading, wanted)) {
     answer.text(`${separator}{"id":${JSON.stringify(row.wanted.id)},"docs":[`);
     separator = ',\n';
@@ -183,8 +190,7 @@ async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<vo
     if (pending !== undefined) await pending;
     answer.text(']}');
     if (answer.isFull) await answer.flush();
-    rows += 1;
-    const turn = afterRow(rows);
+    const turn = yieldIfDue(reading.exchange.tenant);
     if (turn !== undefined) await turn;
   }
   answer.text(wanted.length === 0 ? '{"results":[]}\n' : '\n]}\n');

@@ -5,6 +5,7 @@ import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { insertFromDevice, parseDevice, type SendingDevice } from '../devices/device-writes.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
@@ -26,12 +27,11 @@ import {
 import { longBody } from '../documents/long-documents.ts';
 import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
-import { requireJsonType } from '../exchange/body.ts';
+import { requireJsonType, tooManyDocuments } from '../exchange/body.ts';
 import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow, sendJson } from '../exchange/respond.ts';
 import { asObject, member } from '../input/json-guard.ts';
-import { afterRow } from '../input/turns.ts';
 import { requireReplicatedWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import { applyLocal, type LocalWrite, parseLocal } from './local-documents.ts';
@@ -76,8 +76,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
   const documents = member(body, 'docs');
   if (documents === undefined) throw failure('bad_request', 'POST body must include `docs` parameter.');
   if (!Array.isArray(documents)) throw failure('bad_request', '`docs` parameter must be an array.');
-  if (documents.length > limits.bulkDocumentsMax)
-    throw failure('too_large', 'The request has too many documents.');
+  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocuments();
   const newEdits = member(body, 'new_edits') ?? true;
   if (typeof newEdits !== 'boolean') throw failure('bad_request', '`new_edits` parameter must be a boolean.');
   if (!newEdits) requireReplicatedWrite(exchange, database);
@@ -87,7 +86,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     const making = longBody(exchange, value);
     const row = { value, madeBody: making && (await making) };
     rows.push(newEdits ? parseEdit(exchange, row, rows.length) : parseReplicated(exchange, row));
-    const turn = afterRow(rows.length);
+    const turn = yieldIfDue(exchange.tenant);
     if (turn !== undefined) await turn;
   }
   if (newEdits && member(body, 'all_or_nothing') === true) {
@@ -131,7 +130,7 @@ async function writeRows(
       if (row.kind !== 'document' || needsAdmission(exchange, database, row.incoming.id)) await work();
       else if (row.incoming.parsed.attachments.length === 0) prepared[place] = ready(row);
       else await preparing.begin(attachedBytes(exchange, row), work);
-      const turn = afterRow(place + 1);
+      const turn = yieldIfDue(exchange.tenant);
       if (turn !== undefined) await turn;
     }
     await preparing.allDone();
@@ -234,7 +233,7 @@ async function edit(
     if (row.kind !== 'ready') continue;
     const { attachments, incoming } = row;
     edits.push(documentEdit(exchange, incoming, incoming.parsed.revision, attachments, place));
-    const turn = afterRow(edits.length);
+    const turn = yieldIfDue(exchange.tenant);
     if (turn !== undefined) await turn;
   }
   const outcomes = edits.length === 0 ? [] : await writeEdits(exchange, database, edits);

@@ -20,9 +20,9 @@ import {
   storedTogetherBytes,
   storeSent,
 } from '../documents/document-input.ts';
-import { documentsDepthMax, streamBody } from '../exchange/body.ts';
+import { documentsDepthMax, gather, Pieces, parseBody, streamBody, tooLarge } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, parseJson } from '../input/json-guard.ts';
+import { asObject } from '../input/json-guard.ts';
 import { boundaryOf, type Part, readMultipart } from '../input/multipart-reader.ts';
 
 /** A whole body may be as long as this many attachments of the largest size. */
@@ -101,19 +101,10 @@ async function skipRest(body: AsyncIterator<Uint8Array>): Promise<void> {
 
 async function readDocumentPart(exchange: Exchange, part: Part): Promise<JsonObject> {
   const { requestBodyBytesMax } = exchange.services.http.limits;
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  const { bodies, bodyMemory } = exchange.shared;
-  const share = bodyMemory.share((error) => bodies.breakOff(exchange.request, error));
-  exchange.keepUntilAnswered(share);
-  for await (const chunk of part.content) {
-    bytes += chunk.length;
-    if (bytes > requestBodyBytesMax) throw failure('too_large');
-    share.holds(bytes);
-    chunks.push(chunk);
-  }
-  share.complete();
-  return asObject(parseJson(Buffer.concat(chunks), documentsDepthMax), 'Document must be a JSON object');
+  const tooLong = () => tooLarge('requestBodyBytesMax', requestBodyBytesMax);
+  const bytes = await gather(exchange, part.content, requestBodyBytesMax, tooLong);
+  const value = await parseBody(exchange, bytes, { depthMin: documentsDepthMax });
+  return asObject(value, 'Document must be a JSON object');
 }
 
 interface ReadAhead {
@@ -127,22 +118,21 @@ interface ReadAhead {
 /** Reads a small part into memory, so that it is stored while the next parts arrive. */
 async function readAhead(part: AsyncIterable<Uint8Array>): Promise<ReadAhead> {
   const rest = part[Symbol.asyncIterator]();
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  while (bytes <= readAheadBytesMax) {
+  const begun = new Pieces();
+  while (begun.length <= readAheadBytesMax) {
     const next = await rest.next();
-    if (next.done === true) return { content: inTurn(chunks), bytes, isWhole: true };
-    chunks.push(Buffer.from(next.value));
-    bytes += next.value.length;
+    if (next.done === true) return { content: inTurn(begun), bytes: begun.length, isWhole: true };
+    begun.add(Buffer.from(next.value));
   }
-  return { content: inTurn(chunks, { [Symbol.asyncIterator]: () => rest }), bytes, isWhole: false };
+  return {
+    content: inTurn(begun, { [Symbol.asyncIterator]: () => rest }),
+    bytes: begun.length,
+    isWhole: false,
+  };
 }
 
-async function* inTurn(
-  chunks: readonly Uint8Array[],
-  rest?: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Uint8Array> {
-  yield* chunks;
+async function* inTurn(begun: Pieces, rest?: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  if (begun.length > 0) yield begun.joined();
   if (rest !== undefined) yield* rest;
 }
 

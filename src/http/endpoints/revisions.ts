@@ -3,10 +3,10 @@
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { RevisionDifference } from '../../database/model.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
-import { afterRow } from '../input/turns.ts';
 import { revisionLists } from './settings.ts';
 
 export async function revisionsDifference(exchange: Exchange, database: Database): Promise<void> {
@@ -30,12 +30,10 @@ async function difference(
 ): Promise<ReadonlyMap<string, RevisionDifference>> {
   const wanted = revisionLists(await readJsonObject(exchange), limits.comparedRevisionsMax);
   const differences = new Map<string, RevisionDifference>();
-  let rows = 0;
   for (const [id, revisions] of wanted) {
     const found = database.revisionsDifference(new Map([[id, revisions]]), { waysBack: true }).get(id);
     if (found !== undefined) differences.set(id, found);
-    rows += 1;
-    const turn = afterRow(rows);
+    const turn = yieldIfDue(exchange.tenant);
     if (turn !== undefined) await turn;
   }
   return differences;

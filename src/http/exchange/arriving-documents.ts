@@ -12,13 +12,21 @@ import { randomBytes } from 'node:crypto';
 import type { ArrivingContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors.ts';
-import { joinInTurns } from '../../runtime/join-in-turns.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { Base64Reader } from '../input/base64-reader.ts';
 import { type BodyShape, ContentScanner, type ScannedPart } from '../input/content-scanner.ts';
-import { parseLongJson } from '../input/json-guard.ts';
 import type { BodyShare } from '../memory/body-memory.ts';
-import { documentsDepthMax, envelopeDepth, hasBody, readJson, streamBody, tooLarge } from './body.ts';
+import {
+  arrivingShare,
+  documentsDepthMax,
+  hasBody,
+  Pieces,
+  parseBody,
+  readJson,
+  streamBody,
+  tooLarge,
+} from './body.ts';
 import type { Exchange } from './exchange.ts';
 
 /** Smaller contents stay in the text, as do all contents of a body that is no larger than this. */
@@ -76,13 +84,11 @@ export class LargeContents {
   readonly #marked = new Map<string, Arrived>();
   readonly #ending = new SideBySide(endingBytesMax);
   /** The text for the ordinary reader. */
-  #text: Uint8Array[] = [];
-  #textBytes = 0;
+  #text = new Pieces();
   /** The end of the previous piece. */
   #lastBytes: Buffer = Buffer.alloc(0);
   /** The beginning of a content, kept in memory until it is clear that it is a large one. */
-  #begun: Uint8Array[] = [];
-  #begunBytes = 0;
+  #begun = new Pieces();
   #current: Current | undefined;
 
   constructor(exchange: Exchange, database: Database) {
@@ -91,41 +97,35 @@ export class LargeContents {
   }
 
   async read(shape: BodyShape): Promise<unknown> {
-    const { jsonDepthMax } = this.#exchange.services.http.limits;
-    const { bodies, bodyMemory } = this.#exchange.shared;
-    const share = bodyMemory.share((error) => bodies.breakOff(this.#exchange.request, error));
-    this.#exchange.keepUntilAnswered(share);
+    const share = arrivingShare(this.#exchange);
     await this.#receive(shape, share);
     share.complete();
     await this.#ending.allDone();
-    const text = await joinInTurns(this.#text.splice(0));
-    const depthMax = Math.max(jsonDepthMax + envelopeDepth, documentsDepthMax);
-    return parseLongJson(text, depthMax, this.#exchange.header('content-type'));
+    const text = this.#takeText();
+    const contentType = this.#exchange.header('content-type');
+    return parseBody(this.#exchange, text, { depthMin: documentsDepthMax, contentType });
   }
 
-  async #receive(shape: BodyShape, share: BodyShare): Promise<void> {
+  async #receive(shape: BodyShape, share: Pick<BodyShare, 'holds'>): Promise<void> {
     const { attachedBodyBytesMax, requestBodyBytesMax } = this.#exchange.services.http.limits;
     const bytesMax = Math.max(attachedBodyBytesMax, requestBodyBytesMax);
     const tooLong = () => tooLarge('attachedBodyBytesMax', bytesMax);
-    let bytesTotal = 0;
     let scanner: ContentScanner | undefined;
     for await (const chunk of streamBody(this.#exchange, bytesMax, tooLong)) {
       const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
-      // For a compressed body only this sum tells the length.
-      bytesTotal += bytes.length;
-      if (bytesTotal > bytesMax) throw tooLong();
       if (scanner !== undefined) await this.#take(scanner, bytes);
       else {
-        this.#addText(bytes);
+        this.#text.add(bytes);
         // Most bodies have no attachments, and the search for the name is cheap.
         if (this.#namesAttachments(bytes)) {
           scanner = new ContentScanner(shape);
-          this.#textBytes = 0;
-          for (const before of this.#text.splice(0)) await this.#take(scanner, before as Buffer);
+          const before = this.#takeText();
+          for (let at = 0; at < before.length; at += textualBytesMax)
+            await this.#take(scanner, before.subarray(at, at + textualBytesMax));
         }
       }
-      if (this.#textBytes > requestBodyBytesMax) throw tooLarge('requestBodyBytesMax', requestBodyBytesMax);
-      share.holds(this.#textBytes);
+      if (this.#text.length > requestBodyBytesMax) throw tooLarge('requestBodyBytesMax', requestBodyBytesMax);
+      share.holds(this.#text.length);
     }
   }
 
@@ -155,26 +155,25 @@ export class LargeContents {
   }
 
   async #take(scanner: ContentScanner, bytes: Buffer): Promise<void> {
+    await yieldIfDue(this.#exchange.tenant);
     for (const part of scanner.scan(bytes)) {
-      if (part.kind === 'text') this.#addText(Buffer.from(part.bytes));
+      if (part.kind === 'text') this.#text.add(part.bytes);
       else await this.#takeContent(part);
     }
   }
 
   async #takeContent({ bytes, isLast }: Extract<ScannedPart, { kind: 'content' }>): Promise<void> {
     if (this.#current === undefined) {
-      this.#begun.push(Buffer.from(bytes));
-      this.#begunBytes += bytes.length;
-      if (this.#begunBytes <= textualBytesMax && !isLast) return;
-      const begun = this.#begun.splice(0);
-      const isSmall = this.#begunBytes <= textualBytesMax;
-      this.#begunBytes = 0;
-      if (isSmall) {
-        for (const piece of begun) this.#addText(piece);
+      this.#begun.add(bytes);
+      if (this.#begun.length <= textualBytesMax && !isLast) return;
+      const begun = this.#begun.joined();
+      this.#begun = new Pieces();
+      if (begun.length <= textualBytesMax) {
+        this.#text.add(begun);
         return;
       }
       this.#current = this.#begin();
-      await this.#store(this.#current, Buffer.concat(begun), isLast);
+      await this.#store(this.#current, begun, isLast);
     } else await this.#store(this.#current, bytes, isLast);
     if (isLast) await this.#end(this.#current);
   }
@@ -203,17 +202,18 @@ export class LargeContents {
   async #end(current: Current): Promise<void> {
     this.#current = undefined;
     if (current.isBroken) {
-      this.#addText(brokenMark);
+      this.#text.add(brokenMark);
       return;
     }
     const mark = randomBytes(24).toString('base64');
     this.#marked.set(mark, current);
-    this.#addText(Buffer.from(mark));
+    this.#text.add(Buffer.from(mark));
     if (current.refusal === undefined) await this.#ending.begin(endingBytes, () => current.content.end());
   }
 
-  #addText(bytes: Uint8Array): void {
-    this.#text.push(bytes);
-    this.#textBytes += bytes.length;
+  #takeText(): Buffer {
+    const text = this.#text.joined();
+    this.#text = new Pieces();
+    return text;
   }
 }

@@ -1,21 +1,27 @@
 /**
  * Reads request bodies, with limits on their bytes, their time, and their decompressed size.
  *
+ * Rights come before work: every reader here takes only a small body until the router has set `exchange.hasRight`.
+ *
  * A refused body is not read to its end. The connection still stays open for `lingerMs`, because a client that is sending when
  * its peer closes may never see the answer.
  */
 
 import type { IncomingMessage } from 'node:http';
 import { gunzip } from 'node:zlib';
-import { failure, TercetError } from '../../errors.ts';
+import { limits } from '../../config.ts';
+import { failure, type TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
+import type { Tenant } from '../../runtime/time-slices.ts';
 import type { HttpLimits, JsonObject } from '../../services/services.ts';
-import { asObject, parseLongJson } from '../input/json-guard.ts';
+import { asObject, parseJson, parseLongJson } from '../input/json-guard.ts';
+import type { JsonWeight } from '../input/json-weight.ts';
+import type { BodyShare } from '../memory/body-memory.ts';
 import { type BodyArrival, type BodyWatch, ClientGone, type Exchange } from './exchange.ts';
 
 const lingerMs = 2_000;
 /** Levels of nesting around a document, as in `{"docs":[…]}`. parseDocument checks the documents themselves. */
-export const envelopeDepth = 4;
+const envelopeDepth = 4;
 /** Documents are read down to this depth, so that one that is nested too deep is refused alone, and not with its request. */
 export const documentsDepthMax = 1_000;
 const watchIntervalMs = 250;
@@ -23,9 +29,35 @@ const watchIntervalMs = 250;
 const paceBytesPerSecondMin = 16_384;
 /** Bytes of a streamed body that may wait for the handler before the sender is made to wait. */
 const queueBytesMax = 262_144;
+/** The memory of a piece beside its bytes. A sender may cut his body into single bytes. */
+const pieceBytes = 128;
 
-/** The memory of a larger body stays counted until the request is answered, because its parsed form needs as much again. */
+/** The memory of a larger body stays counted until the request is answered, because its documents need as much again. */
 const passingBytesMax = 1_048_576;
+/** A shorter text is parsed at once. It cannot become much more than the buffers of its connection. */
+const unweighedBytesMax = 2_048;
+/** The shortest member of an object with very many: `"abc":0,`. */
+const memberBytesMin = 8;
+
+/** How long a body may be, and the refusal of a longer one. */
+interface Bound {
+  readonly bytesMax: number;
+  tooLong(): TercetError;
+}
+
+const strangersBound: Bound = {
+  bytesMax: limits.strangerBodyBytesMax,
+  tooLong: () =>
+    failure(
+      'too_large',
+      `A body of more than ${limits.strangerBodyBytesMax} bytes needs more rights here (strangerBodyBytesMax).`,
+      { limit: 'strangerBodyBytesMax' },
+    ),
+};
+
+function boundOf({ hasRight }: Exchange, bytesMax: number, tooLong = () => failure('too_large')): Bound {
+  return hasRight || bytesMax <= strangersBound.bytesMax ? { bytesMax, tooLong } : strangersBound;
+}
 
 export function hasBody(request: IncomingMessage): boolean {
   return (
@@ -34,21 +66,69 @@ export function hasBody(request: IncomingMessage): boolean {
 }
 
 /** The whole body, decompressed. @throws TercetError `too_large`, `request_timeout`, `bad_content_type`, `bad_request` */
-export async function readBody(exchange: Exchange, bytesMax: number): Promise<Buffer> {
-  const compressed = isGzip(exchange);
-  startReading(exchange, bytesMax);
-  const bytes = exchange.heldBody ?? (await collect(exchange, bytesMax));
-  if (!compressed) return bytes;
-  const inflated = await inflate(bytes, bytesMax);
-  exchange.keepUntilAnswered(exchange.shared.bodyMemory.take(inflated.length));
-  return inflated;
+export async function readBody(
+  exchange: Exchange,
+  bytesMax: number,
+  tooLong?: () => TercetError,
+): Promise<Buffer> {
+  if (isGzip(exchange)) return gather(exchange, streamBody(exchange, bytesMax, tooLong), bytesMax, tooLong);
+  const bound = boundOf(exchange, bytesMax, tooLong);
+  startReading(exchange, bound);
+  return exchange.heldBody ?? (await collect(exchange, bound));
+}
+
+/** Joins pieces of a body, and counts their memory while they come. @throws as readBody, and `service_unavailable` */
+export async function gather(
+  exchange: Exchange,
+  pieces: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+  tooLong?: () => TercetError,
+): Promise<Buffer> {
+  const share = arrivingShare(exchange);
+  const gathered = new Pieces();
+  for await (const piece of within(pieces, boundOf(exchange, bytesMax, tooLong))) {
+    gathered.add(piece);
+    share.holds(gathered.length);
+  }
+  share.complete();
+  return gathered.joined();
+}
+
+/** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its room. */
+export function arrivingShare(exchange: Exchange): Pick<BodyShare, 'complete' | 'holds'> {
+  const { request, shared } = exchange;
+  const share = shared.bodyMemory.share(
+    (error) => shared.bodies.breakOff(request, error),
+    limitedTenant(exchange),
+  );
+  // A compressed body may have arrived long ago, so that no sender is left to break off.
+  const mustGoOn = (): void => {
+    shared.bodies.mustBeWhole(request);
+    if (exchange.response.closed) throw new ClientGone();
+  };
+  exchange.keepUntilAnswered(share);
+  return {
+    holds: (bytes) => {
+      mustGoOn();
+      share.holds(bytes);
+    },
+    complete: () => {
+      mustGoOn();
+      share.complete();
+    },
+  };
+}
+
+function limitedTenant(exchange: Exchange): Tenant | undefined {
+  return exchange.principal.isAdmin ? undefined : exchange.tenant;
 }
 
 /** Reads the body without decompressing it, and keeps it for a later reader or for another node. @throws as readBody */
 export async function holdBody(exchange: Exchange, bytesMax: number): Promise<Buffer> {
   if (exchange.heldBody !== undefined) return exchange.heldBody;
-  startReading(exchange, bytesMax);
-  const bytes = await collect(exchange, bytesMax);
+  const bound = boundOf(exchange, bytesMax);
+  startReading(exchange, bound);
+  const bytes = await collect(exchange, bound);
   exchange.heldBody = bytes;
   return bytes;
 }
@@ -58,16 +138,56 @@ export async function holdBody(exchange: Exchange, bytesMax: number): Promise<Bu
  * `bad_request` for invalid JSON
  */
 export async function readJson(exchange: Exchange, depthMin = 0): Promise<unknown> {
-  const { requestBodyBytesMax, jsonDepthMax } = exchange.services.http.limits;
-  const depthMax = Math.max(jsonDepthMax + envelopeDepth, depthMin);
-  let bytes: Buffer;
-  try {
-    bytes = await readBody(exchange, requestBodyBytesMax);
-  } catch (cause) {
-    const isTooLarge = cause instanceof TercetError && cause.code === 'too_large';
-    throw isTooLarge ? tooLarge('requestBodyBytesMax', requestBodyBytesMax) : cause;
-  }
-  return parseLongJson(bytes, depthMax, exchange.header('content-type'));
+  const { requestBodyBytesMax } = exchange.services.http.limits;
+  const tooLong = () => tooLarge('requestBodyBytesMax', requestBodyBytesMax);
+  const bytes = await readBody(exchange, requestBodyBytesMax, tooLong);
+  return parseBody(exchange, bytes, { depthMin, contentType: exchange.header('content-type') });
+}
+
+/**
+ * Parses JSON of a request, if the node has room for its values. For all but short texts it returns a promise.
+ * @throws TercetError `bad_request`, `too_large`, `service_unavailable`
+ */
+export function parseBody(
+  exchange: Exchange,
+  bytes: Buffer,
+  { contentType, depthMin }: { readonly depthMin: number; readonly contentType?: string | undefined },
+): unknown {
+  const depthMax = Math.max(exchange.services.http.limits.jsonDepthMax + envelopeDepth, depthMin);
+  if (bytes.length <= unweighedBytesMax) return parseJson(bytes, depthMax, contentType);
+  // Nodes copy what one of them has acknowledged, so they do not refuse each other.
+  const admit = exchange.principal.isPeer
+    ? () => undefined
+    : admission(exchange, depthMin === documentsDepthMax);
+  return parseLongJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
+}
+
+/** Keeps room for the values of a body until the request is answered. */
+function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeight) => void {
+  const { parsedMemory } = exchange.shared;
+  const { documentBytesMax } = exchange.services.http.limits;
+  // The widest object outside of documents is the body of `_revs_diff`.
+  const membersMax = Math.max(
+    limits.comparedRevisionsMax,
+    hasDocuments ? documentBytesMax / memberBytesMin : 0,
+  );
+  let share: BodyShare | undefined;
+  exchange.keepUntilAnswered({ release: () => share?.release() });
+  return ({ bytes, members }) => {
+    if (exchange.response.closed) throw new ClientGone();
+    if (bytes > parsedMemory.tenantBytesMax) {
+      const reason =
+        `The values of the request's body need more than ${parsedMemory.tenantBytesMax} bytes of memory ` +
+        '(parsedMemoryBytesMax). Send fewer at once.';
+      throw failure('too_large', reason, { limit: 'parsedMemoryBytesMax' });
+    }
+    if (members > membersMax) {
+      const limit = hasDocuments ? 'documentBytesMax' : 'comparedRevisionsMax';
+      throw failure('too_large', `An object of the request has too many members (${limit}).`, { limit });
+    }
+    share?.release();
+    share = parsedMemory.take(bytes, limitedTenant(exchange));
+  };
 }
 
 /**
@@ -86,7 +206,12 @@ export function tooLarge(limit: keyof HttpLimits, bytesMax: number): TercetError
     'too_large',
     `The request's ${what} has more than ${bytesMax} bytes (${limit}). Send fewer documents at once: with PouchDB, ` +
       'replicate with a smaller batch_size.',
+    { limit },
   );
+}
+
+export function tooManyDocuments(): TercetError {
+  return failure('too_large', 'The request has too many documents.', { limit: 'bulkDocumentsMax' });
 }
 
 /** As readJsonObject, but an empty body counts as `{}`. */
@@ -108,7 +233,16 @@ export function streamBody(
 ): AsyncIterable<Uint8Array> {
   const compressed = isGzip(exchange);
   const sent = streamSentBody(exchange, bytesMax, tooLong);
-  return compressed ? inflated(sent) : sent;
+  return compressed ? within(inflated(sent), boundOf(exchange, bytesMax, tooLong)) : sent;
+}
+
+async function* within(pieces: AsyncIterable<Uint8Array>, bound: Bound): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const piece of pieces) {
+    bytes += piece.length;
+    if (bytes > bound.bytesMax) throw bound.tooLong();
+    yield piece;
+  }
 }
 
 /** As streamBody, without decompressing. */
@@ -117,8 +251,9 @@ export function streamSentBody(
   bytesMax: number,
   tooLong = () => failure('too_large'),
 ): AsyncIterable<Uint8Array> {
-  startReading(exchange, bytesMax, tooLong);
-  return exchange.heldBody === undefined ? arriving(exchange, bytesMax, tooLong) : arrived(exchange.heldBody);
+  const bound = boundOf(exchange, bytesMax, tooLong);
+  startReading(exchange, bound);
+  return exchange.heldBody === undefined ? arriving(exchange, bound) : arrived(exchange.heldBody);
 }
 
 /** Cuts the connection soon if an unread body goes on arriving. */
@@ -136,7 +271,7 @@ export function lingerThenCut(request: IncomingMessage): void {
  * Gives up on senders that are slower than allowed. One timer serves all bodies, because a timer for each request would cost
  * more.
  */
-export function createBodyWatch(limits: HttpLimits): BodyWatch & { close(): void } {
+export function createBodyWatch({ requestTimeMsMax }: HttpLimits): BodyWatch & { close(): void } {
   const arrivals = new Set<BodyArrival>();
   const broken = new WeakMap<IncomingMessage, TercetError>();
   let timer: NodeJS.Timeout | undefined;
@@ -149,7 +284,7 @@ export function createBodyWatch(limits: HttpLimits): BodyWatch & { close(): void
     for (const arrival of arrivals) {
       const elapsedMs = now - arrival.startedAtMs;
       const expectedBytes = (elapsedMs / 1_000) * paceBytesPerSecondMin;
-      if (elapsedMs > limits.requestTimeMsMax && arrival.bytes < expectedBytes)
+      if (elapsedMs > requestTimeMsMax && arrival.bytes < expectedBytes)
         arrival.giveUp(failure('request_timeout'));
     }
     if (arrivals.size > 0) lookLater();
@@ -196,17 +331,17 @@ export function isGzip(exchange: Exchange): boolean {
 }
 
 /** Refuses a body by its declared length, before the client is invited to send it. */
-function startReading(exchange: Exchange, bytesMax: number, tooLong = () => failure('too_large')): void {
+function startReading(exchange: Exchange, { bytesMax, tooLong }: Bound): void {
   exchange.shared.bodies.mustBeWhole(exchange.request);
   if (Number(exchange.request.headers['content-length'] ?? 0) > bytesMax) throw tooLong();
   if (exchange.expectsContinue && exchange.heldBody === undefined) exchange.response.writeContinue();
 }
 
-function collect(exchange: Exchange, bytesMax: number): Promise<Buffer> {
+function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buffer> {
   const { request, shared } = exchange;
   return new Promise((resolve, reject) => {
     const pieces = new Pieces(Number(request.headers['content-length'] ?? 0));
-    const share = shared.bodyMemory.share((error) => stop(error));
+    const share = shared.bodyMemory.share((error) => stop(error), limitedTenant(exchange));
     const arrival = {
       request,
       startedAtMs: performance.now(),
@@ -228,7 +363,7 @@ function collect(exchange: Exchange, bytesMax: number): Promise<Buffer> {
     };
     const onData = (chunk: Buffer): void => {
       arrival.bytes += chunk.length;
-      if (arrival.bytes > bytesMax) stop(failure('too_large'));
+      if (arrival.bytes > bytesMax) stop(tooLong());
       else {
         pieces.add(chunk);
         share.holds(arrival.bytes);
@@ -253,19 +388,23 @@ function collect(exchange: Exchange, bytesMax: number): Promise<Buffer> {
 const growthFactor = 8;
 
 /** Gathers the pieces of a body in one growing buffer: many small pieces of a large body would need far more memory. */
-class Pieces {
+export class Pieces {
   readonly #expected: number;
   #first: Buffer | undefined;
   #buffer: Buffer | undefined;
   #length = 0;
 
   /** @param expected the announced length; it is not reserved at once, because the sender may send less */
-  constructor(expected: number) {
+  constructor(expected = 0) {
     this.#expected = expected;
   }
 
-  add(chunk: Buffer): void {
-    if (this.#length === 0) this.#first = chunk;
+  get length(): number {
+    return this.#length;
+  }
+
+  add(chunk: Uint8Array): void {
+    if (this.#length === 0) this.#first = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     else this.#append(chunk);
     this.#length += chunk.length;
   }
@@ -275,7 +414,7 @@ class Pieces {
     return this.#buffer?.subarray(0, this.#length) ?? this.#first ?? Buffer.alloc(0);
   }
 
-  #append(chunk: Buffer): void {
+  #append(chunk: Uint8Array): void {
     const needed = this.#length + chunk.length;
     if (this.#buffer === undefined || this.#buffer.length < needed) {
       const capacity = Math.max(needed, Math.min(growthFactor * needed, this.#expected || 2 * needed));
@@ -284,7 +423,7 @@ class Pieces {
       this.#buffer = larger;
       this.#first = undefined;
     }
-    chunk.copy(this.#buffer, this.#length);
+    this.#buffer.set(chunk, this.#length);
   }
 }
 
@@ -292,11 +431,7 @@ async function* arrived(bytes: Buffer): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-async function* arriving(
-  exchange: Exchange,
-  bytesMax: number,
-  tooLong: () => TercetError,
-): AsyncGenerator<Uint8Array> {
+async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): AsyncGenerator<Uint8Array> {
   const { request, shared } = exchange;
   const queue: Buffer[] = [];
   let queuedBytes = 0;
@@ -316,7 +451,7 @@ async function* arriving(
     arrival.bytes += chunk.length;
     if (arrival.bytes > bytesMax) settle(tooLong());
     queue.push(chunk);
-    queuedBytes += chunk.length;
+    queuedBytes += chunk.length + pieceBytes;
     if (queuedBytes > queueBytesMax) request.pause();
     wake?.();
   };
@@ -330,7 +465,7 @@ async function* arriving(
       const chunk = queue.shift();
       if (outcome instanceof Error) throw outcome;
       if (chunk !== undefined) {
-        queuedBytes -= chunk.length;
+        queuedBytes -= chunk.length + pieceBytes;
         yield chunk;
       } else if (outcome === 'complete') {
         return;

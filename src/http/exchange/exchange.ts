@@ -31,6 +31,8 @@ export interface Shared {
   readonly grants: Grants;
   readonly bodies: BodyWatch;
   readonly bodyMemory: BodyMemory;
+  /** For the values that the parser makes of bodies. */
+  readonly parsedMemory: BodyMemory;
   readonly answers: AnswerMemory;
   readonly compressors: Compressors;
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
@@ -155,6 +157,8 @@ export class Exchange {
   principal: Principal = nobodyYet;
   /** Present for a request that was not answered at once, if its rights can end. */
   grant: Grant | undefined;
+  /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
+  hasRight = false;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
   /** Set before a handler runs, from the result of settling the request. */
@@ -218,7 +222,7 @@ export class Exchange {
   }
 
   /** Keeps the body's memory counted until the answer is sent, because its parsed form lives as long. */
-  keepUntilAnswered(share: BodyShare): void {
+  keepUntilAnswered(share: Pick<BodyShare, 'release'>): void {
     if (this.response.closed) share.release();
     else this.response.once('close', () => share.release());
   }

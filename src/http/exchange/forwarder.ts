@@ -18,7 +18,8 @@
  *
  * Some requests must not be carried out late, or have a body that can be read only once. For those the other node asks first:
  * it says "100 Continue" when it works on the request, and only then gets the body. A paused node finds only the head when it
- * wakes up. Its request to continue reaches no one, so it does nothing: that is case 2.
+ * wakes up. Its request to continue reaches no one, so it does nothing: that is case 2. The other node asks only after it has
+ * checked the client's rights, so no large body of a stranger travels between nodes.
  */
 
 import {
@@ -126,7 +127,7 @@ export function createForwarder(trust: Trust = systemTrust): Forwarder {
         isTls ? { ...trust(), agent: agents.https } : { agent: agents.http },
       );
       const isBounded = typeof patience === 'object' && 'answerMsMax' in patience;
-      const isAsked = isBounded || (patience !== 'always' && isReadOnce(exchange));
+      const isAsked = isBounded || isReadOnce(exchange);
       if (isAsked) outgoing.setHeader('Expect', '100-continue');
       if (isBounded) endUnanswered(outgoing, patience.answerMsMax);
       else if (patience !== 'always') watchOf(patience.whileLeading).add({ to, outgoing });

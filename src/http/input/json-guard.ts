@@ -4,13 +4,14 @@ import { isUtf8 } from 'node:buffer';
 import { JsonFault } from '../../document/json-reader.ts';
 import { readJsonText } from '../../document/json-text.ts';
 import { isJsonObject } from '../../document/json-values.ts';
-import { EncodingFault } from '../../document/text-encoding.ts';
+import { decodeParts, EncodingFault, isWide, otherEncoding } from '../../document/text-encoding.ts';
 import { failure } from '../../errors.ts';
+import { joinInTurns } from '../../runtime/join-in-turns.ts';
+import { runInSlices, type Tenant } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { readLongJson } from './long-json.ts';
-import { nextTurn } from './turns.ts';
+import { type JsonWeight, weighJson } from './json-weight.ts';
+import { partBytes, readLongJson } from './long-json.ts';
 
-const longBytes = 1_000_000;
 const byteOrderMark = Buffer.from('\ufeff');
 
 /**
@@ -18,45 +19,65 @@ const byteOrderMark = Buffer.from('\ufeff');
  * @param contentType may name an encoding
  * @throws TercetError `bad_request`
  */
-export function parseJson(
-  bytes: Uint8Array,
-  depthMax: number,
-  contentType?: string,
-  place?: (index: number) => string,
-): unknown {
+export function parseJson(bytes: Uint8Array, depthMax: number, contentType?: string): unknown {
   if (bytes.length === 0) throw failure('bad_request', 'Missing request body');
-  const rules = { depthMax, charset: charsetOf(contentType), ordered: '_attachments' };
   try {
-    return readJsonText(bytes, place === undefined ? rules : { ...rules, place });
+    return readJsonText(bytes, { depthMax, charset: charsetOf(contentType), ordered: '_attachments' });
   } catch (cause) {
-    const isSyntax =
-      cause instanceof EncodingFault || (cause instanceof JsonFault && cause.kind === 'syntax');
-    // The message begins with CouchDB's words, because clients and people search for them.
-    if (isSyntax) throw failure('bad_request', `invalid UTF-8 JSON: ${cause.message}.`);
-    if (cause instanceof JsonFault) throw failure('bad_request', cause.message);
-    throw cause;
+    throw refusalFor(cause);
   }
 }
 
-/**
- * As parseJson. For a long text returns a promise, so that other requests are served in between. @throws TercetError
- * `bad_request`
- */
-export function parseLongJson(bytes: Buffer, depthMax: number, contentType?: string): unknown {
-  return bytes.length <= longBytes
-    ? parseJson(bytes, depthMax, contentType)
-    : parseInTurns(bytes, depthMax, contentType);
+export interface LongJsonRules {
+  readonly depthMax: number;
+  readonly contentType?: string | undefined;
+  readonly tenant: Tenant;
+  /** Hears the growing weight of the text before any of it is parsed, and throws to refuse it. */
+  admit(weight: JsonWeight): void;
 }
 
-async function parseInTurns(bytes: Buffer, depthMax: number, contentType?: string): Promise<unknown> {
-  await nextTurn();
-  // UTF-16 text of plain ASCII characters is valid UTF-8 too, so the content type has to be checked.
-  const isOther = /^utf-?16/i.test(charsetOf(contentType) ?? '') || !isUtf8(bytes);
-  if (isOther) return parseJson(bytes, depthMax, contentType);
-  const text = bytes.subarray(
-    bytes.subarray(0, byteOrderMark.length).equals(byteOrderMark) ? byteOrderMark.length : 0,
-  );
-  return readLongJson(text, (part, place) => parseJson(part, depthMax, undefined, place));
+/** As parseJson, in time slices. @throws TercetError `bad_request`, and what `admit` throws */
+export async function parseLongJson(bytes: Buffer, rules: LongJsonRules): Promise<unknown> {
+  const charset = charsetOf(rules.contentType);
+  const encoding = isWide(charset) || !isUtf8(bytes) ? otherEncoding(bytes, charset) : undefined;
+  try {
+    if (encoding === undefined) return await runInSlices(rules.tenant, weighAndRead(bytes, rules));
+    const parts = await runInSlices(rules.tenant, utf8Parts(bytes, encoding, rules));
+    return await runInSlices(rules.tenant, weighAndRead(await joinInTurns(parts.splice(0)), rules));
+  } catch (cause) {
+    throw refusalFor(cause);
+  }
+}
+
+function* utf8Parts(
+  bytes: Buffer,
+  encoding: string,
+  { admit }: LongJsonRules,
+): Generator<void, Buffer[], void> {
+  const parts: Buffer[] = [];
+  let length = 0;
+  for (const text of decodeParts(encoding, bytes, partBytes)) {
+    parts.push(Buffer.from(text));
+    length += parts.at(-1)!.length;
+    // The parts and their joined copy exist at the same time.
+    admit({ bytes: 2 * length, members: 0 });
+    yield;
+  }
+  return parts;
+}
+
+function* weighAndRead(bytes: Buffer, { admit, depthMax }: LongJsonRules): Generator<void, unknown, void> {
+  for (const weight of weighJson(bytes, depthMax)) yield admit(weight);
+  if (bytes.length <= partBytes) return parseJson(bytes, depthMax);
+  const isMarked = bytes.subarray(0, byteOrderMark.length).equals(byteOrderMark);
+  return yield* readLongJson(bytes.subarray(isMarked ? byteOrderMark.length : 0), depthMax);
+}
+
+function refusalFor(cause: unknown): unknown {
+  const isSyntax = cause instanceof EncodingFault || (cause instanceof JsonFault && cause.kind === 'syntax');
+  // The message begins with CouchDB's words, because clients and people search for them.
+  if (isSyntax) return failure('bad_request', `invalid UTF-8 JSON: ${cause.message}.`);
+  return cause instanceof JsonFault ? failure('bad_request', cause.message) : cause;
 }
 
 /** `application/json; charset="ISO-8859-1"` names ISO-8859-1. */

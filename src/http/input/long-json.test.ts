@@ -1,8 +1,13 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { canonicalJson, canonicalParts } from '../../document/canonical-json.ts';
+import { namesInOrder } from '../../document/json-reader.ts';
+import type { JsonObject } from '../../document/json-values.ts';
 import { parseJson, parseLongJson } from './json-guard.ts';
+import { partBytes, readLongJson } from './long-json.ts';
 
 const depthMax = 20;
+const rules = { depthMax, tenant: 'user:anna', admit: () => undefined } as const;
 const long = 'x'.repeat(100_000);
 const items = Array.from({ length: 12 }, (_, number) => ({ _id: `é${number}`, value: number / 3, long }));
 
@@ -18,7 +23,7 @@ async function outcome(read: () => unknown): Promise<object> {
 async function expectSame(text: string): Promise<void> {
   const bytes = Buffer.from(text);
   const whole = await outcome(() => parseJson(bytes, depthMax));
-  expect(await outcome(() => parseLongJson(bytes, depthMax))).toEqual(whole);
+  expect(await outcome(() => parseLongJson(bytes, rules))).toEqual(whole);
 }
 
 const docs = JSON.stringify(items);
@@ -64,7 +69,7 @@ it('reads in parts what it reads as a whole, wherever something is missing or to
     fc.asyncProperty(change, async ([at, put]) => {
       const bytes = Buffer.from(text.slice(0, at) + put + text.slice(at + 1));
       const whole = await outcome(() => parseJson(bytes, depthMax));
-      const inParts = await outcome(() => parseLongJson(bytes, depthMax));
+      const inParts = await outcome(() => parseLongJson(bytes, rules));
       expect('value' in whole ? inParts : Object.keys(inParts)).toEqual('value' in whole ? whole : ['error']);
     }),
     { numRuns: 30 },
@@ -74,14 +79,58 @@ it('reads in parts what it reads as a whole, wherever something is missing or to
 it.each([
   ['an array', `{"docs":${docs}}`],
   ['many members', `{${members}}`],
-])('lets others through between the parts of %s', async (_, text) => {
-  let turns = 0;
-  const count = (): void => {
-    turns += 1;
-    next = setImmediate(count);
-  };
-  let next = setImmediate(count);
-  await parseLongJson(Buffer.from(text), depthMax);
-  clearImmediate(next);
-  expect(turns).toBeGreaterThan(3);
+  ['an array deep inside', `[{"a":{"b":[${'{},'.repeat(400_000)}1]}}]`],
+  ['a string', `"${'é'.repeat(600_000)}"`],
+])('lets others through between the parts of %s', (_, text) => {
+  const parse = vi.spyOn(JSON, 'parse');
+  const steps = [...readLongJson(Buffer.from(text), depthMax)].length;
+  const longest = Math.max(...parse.mock.calls.map(([part]) => part.length));
+  parse.mockRestore();
+  expect(steps).toBeGreaterThan(15);
+  expect(longest).toBeLessThan(3 * partBytes);
 });
+
+it('keeps the order of very many attachments, although JavaScript sorts names that are numbers', async () => {
+  const names = Array.from({ length: 20_000 }, (_, number) => String(20_000 - number));
+  const text = `{"_attachments":{${names.map((name) => `"${name}":{"follows":true}`)}}}`;
+  const { _attachments } = (await parseLongJson(Buffer.from(text), rules)) as { _attachments: object };
+  expect(namesInOrder(_attachments)).toEqual(names);
+});
+
+it.each([
+  ['UTF-16', Buffer.from(`\ufeff["${'a😀'.repeat(100_000)}"]`, 'utf16le'), undefined],
+  ['Latin-1', Buffer.from(lines, 'latin1'), 'application/json; charset=latin1'],
+  ['Latin-1 without its name', Buffer.from(`[\n"${long}",\n${lines}]`, 'latin1'), undefined],
+])('reads %s in parts as it reads it as a whole', async (_, bytes, contentType) => {
+  const whole = await outcome(() => parseJson(bytes, depthMax, contentType));
+  expect(await outcome(() => parseLongJson(bytes, { ...rules, contentType }))).toEqual(whole);
+});
+
+it('reads and writes any nesting of long and short values in parts as it does at once', async () => {
+  const text = fc
+    .tuple(fc.string({ unit: 'binary', minLength: 1 }), fc.constantFrom('', '"', '\\', '\u0001', '\ud83d'))
+    .map((pieces) => pieces.join('').repeat(70_000).slice(0, 70_000));
+  const wide = fc.nat(9).map((step) => {
+    return Object.fromEntries(
+      Array.from({ length: 9_000 }, (_, at) => [`${(at * 7_919) % 9_001}n`, at * step]),
+    );
+  });
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.oneof(fc.jsonValue({ maxDepth: 2 }), text, wide),
+      fc.array(tie('value'), { maxLength: 3 }),
+      fc.dictionary(fc.oneof(fc.string(), text), tie('value'), { maxKeys: 3 }),
+    ),
+  }));
+  await fc.assert(
+    fc.asyncProperty(value, async (sent) => {
+      const bytes = Buffer.from(JSON.stringify({ sent }));
+      const read = (await parseLongJson(bytes, rules)) as JsonObject;
+      expect(JSON.stringify(read) === JSON.stringify(parseJson(bytes, depthMax))).toBe(true);
+      const written = [...canonicalParts(read, ['sent'], depthMax)].join('');
+      expect(written === canonicalJson({ sent }, depthMax)).toBe(true);
+    }),
+    { numRuns: 25 },
+  );
+}, 30_000);

@@ -1,34 +1,33 @@
 /**
- * Reads a long JSON text in turns, so that other requests are served in between: JSON.parse cannot be interrupted, and takes a
- * second for 50 MB. A long text usually has a long array in it, which is read part by part:
+ * Reads a long JSON text in short steps, so that other requests are served in between: JSON.parse cannot be interrupted, and takes
+ * a second for 50 MB. Every long array, object or string is cut into parts, however deep it lies, and a mark takes its place in
+ * the text around it:
  *
  *     {"new_edits":false,"docs":[{…},{…},{…},{…}]}      the text
- *                                {…},{…}│{…},{…}        parts of the array
- *     {"new_edits":false,"docs":["<mark>"]}             the rest, where a mark stands for them
+ *                               [{…},{…},0]             the first part of the array
+ *                                     [0,{…},{…}]       its last part
+ *     {"new_edits":false,"docs":"<mark>"}               the rest
  *
- * or has many members itself, such as revisions by the ids of their documents: then the text is cut between the members.
- *
- * Parts are cut at a comma between two items, so each is a valid list by itself. The whole text is valid exactly when all parts
- * and the rest are.
+ * A filler stands on the other side of each comma at which a part is cut. So the whole text is valid exactly when all parts are,
+ * and a fault in a part is described as it would be in the whole.
  */
 
 import { randomBytes } from 'node:crypto';
-import { setMember } from '../../document/json-reader.ts';
-import { endOfString } from '../../document/json-text.ts';
-import { isJsonObject } from '../../document/json-values.ts';
-import { placeIn } from '../../document/text-encoding.ts';
-import { nextTurn } from './turns.ts';
+import { limits } from '../../config.ts';
+import { JsonFault, keepOrder, namesInOrder, setMember } from '../../document/json-reader.ts';
+import { readJsonText } from '../../document/json-text.ts';
+import type { JsonObject } from '../../document/json-values.ts';
+import { EncodingFault } from '../../document/text-encoding.ts';
 
-/** A part of this size takes a few milliseconds to parse. */
-const partBytes = 262_144;
-/** Bytes that are searched between two turns. */
-const lookBytes = 2_097_152;
+/** A part of this size takes a few milliseconds to parse, whatever is in it. */
+export const partBytes = 65_536;
+/** Only white space, digits or nonsense make a part much longer, and no document has more of them than this. */
+const partBytesMax = limits.documentBytesMax;
 
-const [space, quote, comma] = [0x20, 0x22, 0x2c];
+const [lineFeed, carriageReturn, quote, comma, backslash, letterU] = [0x0a, 0x0d, 0x22, 0x2c, 0x5c, 0x75];
 const [arrayBegins, arrayEnds, objectBegins, objectEnds] = [0x5b, 0x5d, 0x7b, 0x7d];
-
-/** Parses a text that stands for a part of a longer one. `place` converts an index for error messages. */
-export type ReadText = (bytes: Uint8Array, place: (index: number) => string) => unknown;
+/** Stands for a place in the message of a fault, until the lines before it are counted. */
+const placeMark = /\0(\d+)\0/g;
 
 interface Piece {
   /** Start of the piece in the whole text. */
@@ -38,131 +37,223 @@ interface Piece {
   readonly isMade?: boolean;
 }
 
-/** @param bytes UTF-8 without a byte-order mark */
-export async function readLongJson(bytes: Buffer, read: ReadText): Promise<unknown> {
-  const arrays = new Map<string, unknown[]>();
-  const rest: Piece[] = [];
-  const readPieces = (pieces: readonly Piece[]) =>
-    read(Buffer.concat(pieces.map((piece) => piece.bytes)), (index) => placeOf(bytes, pieces, index));
-  let restFrom = 0;
-  let items: unknown[] | undefined;
-  const members: object = {};
-  for await (const part of partsIn(bytes)) {
-    const { arrayFrom, from, isLast, until } = part;
-    if (arrayFrom === undefined) {
-      rest.push({ from: restFrom, bytes: bytes.subarray(restFrom, until) }, made(until, '}'));
-      addMembers(members, readPieces(rest.splice(0)) as object, arrays);
-      rest.push(made(until, '{'));
-      restFrom = until + 1;
-      await nextTurn();
-      continue;
-    }
-    if (from === arrayFrom) {
-      const mark = randomBytes(16).toString('hex');
-      items = [];
-      arrays.set(mark, items);
-      rest.push({ from: restFrom, bytes: bytes.subarray(restFrom, from) });
-      rest.push(made(from, `"${mark}"`));
-    }
-    // The part is nested as deep here as in the whole, because depth is limited.
-    const list = readPieces([
-      made(arrayFrom - 1, '{"":['),
-      { from, bytes: bytes.subarray(from, until) },
-      made(until, until === bytes.length ? '' : ']}'),
-    ]) as { readonly '': readonly unknown[] };
-    for (const item of list['']) items?.push(item);
-    if (isLast) restFrom = until;
-    await nextTurn();
+/** An array or object whose end has not come yet, or the whole text. */
+interface Open {
+  readonly start: number;
+  /** Start of the text that is neither parsed nor in `pieces`. */
+  from: number;
+  /** Text that waits to be parsed, with marks for its long values. */
+  pieces: Piece[] | undefined;
+  /** What its earlier parts had. */
+  gathered: Gathered | undefined;
+}
+
+interface Gathered {
+  readonly items: unknown[];
+  readonly members: object;
+  /** Kept, because Object.keys takes half a second for a million members. */
+  readonly names: string[];
+}
+
+/**
+ * @param bytes UTF-8 without a byte-order mark
+ * @throws JsonFault, EncodingFault
+ */
+export function* readLongJson(bytes: Buffer, depthMax: number): Generator<void, unknown, void> {
+  try {
+    return yield* new LongText(bytes, depthMax).read();
+  } catch (fault) {
+    if (!(fault instanceof JsonFault || fault instanceof EncodingFault)) throw fault;
+    for (const [mark, at] of fault.message.matchAll(placeMark))
+      fault.message = fault.message.replace(mark, yield* lineAndColumn(bytes, Number(at)));
+    throw fault;
   }
-  rest.push({ from: restFrom, bytes: bytes.subarray(restFrom) });
-  const value = readPieces(rest);
-  if (!isJsonObject(value)) return value;
-  addMembers(members, value, arrays);
-  return members;
+}
+
+class LongText {
+  readonly #bytes: Buffer;
+  readonly #depthMax: number;
+  readonly #open: Open[] = [opened(0)];
+  /** The sender cannot know it, so none of his strings is taken for a mark or a filler. */
+  readonly #filler = randomBytes(16).toString('hex');
+  readonly #marked = new Map<unknown, unknown>();
+
+  constructor(bytes: Buffer, depthMax: number) {
+    this.#bytes = bytes;
+    this.#depthMax = depthMax;
+  }
+
+  *read(): Generator<void, unknown, void> {
+    const bytes = this.#bytes;
+    for (let at = 0; at < bytes.length; yield) {
+      const until = Math.min(bytes.length, at + partBytes);
+      at = this.#scan(at, until);
+      if (at < until) at = bytes[at] === quote ? yield* this.#readString(at) : this.#readPart(at);
+    }
+    // The parser says what an unfinished array or object lacks.
+    const value = this.#parse(this.#waiting(this.#open.at(-1)!, bytes.length));
+    return this.#marked.get(value) ?? value;
+  }
+
+  /** Stops early at the beginning of a long string, and at the comma or bracket that ends a part. */
+  #scan(from: number, until: number): number {
+    const [bytes, open] = [this.#bytes, this.#open];
+    let inner = open.at(-1)!;
+    let at = from;
+    for (; at < until; at += 1) {
+      const byte = bytes[at];
+      if (byte === quote) {
+        const end = endOfStringBefore(bytes, at + 1, at + partBytes);
+        if (end >= at + partBytes) return at;
+        at = end;
+      } else if (byte === arrayBegins || byte === objectBegins) {
+        inner = opened(at);
+        if (open.push(inner) > this.#depthMax + 1)
+          throw new JsonFault('limit', `The JSON is nested deeper than ${this.#depthMax} levels.`);
+      } else if ((byte === comma || byte === arrayEnds || byte === objectEnds) && open.length > 1) {
+        if (inner.pieces !== undefined || at - inner.from >= partBytes) return at;
+        if (byte === comma) continue;
+        if (inner.gathered !== undefined) return at;
+        open.pop();
+        inner = open.at(-1)!;
+      }
+    }
+    return at;
+  }
+
+  /** Reads the innermost array or object up to the comma or bracket at `at`. Returns where to go on. */
+  #readPart(at: number): number {
+    const inner = this.#open.at(-1)!;
+    const isArray = this.#bytes[inner.start] === arrayBegins;
+    const isLast = this.#bytes[at] !== comma;
+    const pieces = this.#waiting(inner, at + 1);
+    if (!isLast) pieces.push(made(at, isArray ? `"${this.#filler}"]` : `"${this.#filler}":0}`));
+    inner.gathered ??= { items: [], members: {}, names: [] };
+    const { items, members, names } = inner.gathered;
+    if (isArray) {
+      for (const item of this.#parse(pieces) as unknown[])
+        if (item !== this.#filler) items.push(this.#unmarked(item));
+    } else {
+      // The parser keeps the order of attachments, and any long object may be that of the attachments.
+      const wrapped = this.#parse([made(inner.start, '{"_attachments":'), ...pieces, made(at, '}')]);
+      const part = (wrapped as { _attachments: JsonObject })._attachments;
+      for (const written of namesInOrder(part)) {
+        if (written === this.#filler) continue;
+        const name = this.#unmarked(written) as string;
+        if (!Object.hasOwn(members, name)) names.push(name);
+        setMember(members, name, this.#unmarked(part[written]));
+      }
+    }
+    inner.from = at;
+    if (isLast) {
+      this.#open.pop();
+      if (!isArray) keepOrder(members, names);
+      this.#mark(isArray ? items : members, { from: inner.start, until: at + 1 });
+    }
+    return at + 1;
+  }
+
+  /** Reads the string whose quote is at `start`. Returns where to go on. */
+  *#readString(start: number): Generator<void, number, void> {
+    const bytes = this.#bytes;
+    let text = '';
+    for (let from = start + 1; ; yield) {
+      const until = endOfStringPart(bytes, from);
+      const end = until < bytes.length ? [made(until, '"')] : [];
+      text += this.#parse([made(start, '"'), { from, bytes: bytes.subarray(from, until) }, ...end]) as string;
+      from = until;
+      if (bytes[until] !== quote) continue;
+      this.#mark(text, { from: start, until: until + 1 });
+      return until + 1;
+    }
+  }
+
+  /** Puts a mark in the place of a value that was read. */
+  #mark(value: unknown, { from, until }: { readonly from: number; readonly until: number }): void {
+    const outer = this.#open.at(-1)!;
+    const mark = `${this.#filler}${this.#marked.size}`;
+    this.#marked.set(mark, value);
+    outer.pieces = [...this.#waiting(outer, from), made(from, `"${mark}"`)];
+    outer.from = until;
+  }
+
+  #unmarked(value: unknown): unknown {
+    return typeof value === 'string' && value.startsWith(this.#filler) ? this.#marked.get(value) : value;
+  }
+
+  /** Takes the text that is not parsed yet. It begins with a bracket, and with a filler if a part went before. */
+  #waiting(open: Open, until: number): Piece[] {
+    const { from, gathered, start } = open;
+    const begin = this.#bytes[start] === arrayBegins ? `["${this.#filler}"` : `{"${this.#filler}":0`;
+    const pieces = open.pieces ?? (gathered === undefined ? [] : [made(start, begin)]);
+    open.pieces = undefined;
+    pieces.push({ from, bytes: this.#bytes.subarray(from, until) });
+    return pieces;
+  }
+
+  #parse(pieces: readonly Piece[]): unknown {
+    if (pieces.reduce((sum, { bytes }) => sum + bytes.length, 0) > partBytesMax)
+      throw new JsonFault(
+        'limit',
+        `The JSON has more than ${partBytesMax} bytes without a comma or a string.`,
+      );
+    const place = (index: number) => `\0${byteOf(pieces, index) ?? this.#bytes.length}\0`;
+    return readJsonText(Buffer.concat(pieces.map(({ bytes }) => bytes)), { ordered: '_attachments', place });
+  }
+}
+
+function opened(start: number): Open {
+  return { start, from: start, pieces: undefined, gathered: undefined };
 }
 
 function made(from: number, text: string): Piece {
   return { from, bytes: Buffer.from(text), isMade: true };
 }
 
-/** Adds members, and puts arrays in the place of their marks. */
-function addMembers(whole: object, part: object, arrays: ReadonlyMap<string, unknown[]>): void {
-  for (const [name, member] of Object.entries(part)) {
-    const found = Array.isArray(member) ? arrays.get(member[0] as string) : undefined;
-    setMember(whole, name, found ?? member);
-  }
+/** The position of the quote that ends a string. If there is none before `until`, a position from there on at which to go on. */
+export function endOfStringBefore(bytes: Uint8Array, from: number, until: number): number {
+  const last = Math.min(until, bytes.length);
+  let at = from;
+  while (at < last && bytes[at] !== quote) at += bytes[at] === backslash ? 2 : 1;
+  return at;
 }
 
-interface Part {
-  /** Start of the array. Undefined: the part has members of the whole object. */
-  readonly arrayFrom: number | undefined;
-  readonly from: number;
-  /** End of the part; the end of the whole text if the array has none. */
-  readonly until: number;
-  readonly isLast: boolean;
+/** Where a string ends or can be cut: not inside of an escape, and not between the bytes of a character. */
+function endOfStringPart(bytes: Buffer, from: number): number {
+  const until = Math.min(bytes.length, from + partBytes);
+  let at = from;
+  while (at < until && bytes[at] !== quote)
+    at += bytes[at] !== backslash ? 1 : bytes[at + 1] === letterU ? 6 : 2;
+  for (let more = 0; more < 3 && isContinuation(bytes[at]); more += 1) at += 1;
+  return Math.min(at, bytes.length);
 }
 
-/** Finds parts: of long arrays that are members of the whole object, and of its members if there are many. */
-async function* partsIn(bytes: Buffer): AsyncGenerator<Part> {
-  let membersFrom = 0;
-  let depth = 0;
-  let isObject = false;
-  let arrayFrom: number | undefined;
-  let from = 0;
-  let lookedUntil = lookBytes;
-  for (let at = 0; at < bytes.length; at += 1) {
-    const byte = bytes[at]!;
-    if (byte === quote) at = endOfString(bytes, at + 1);
-    else if (byte === arrayBegins || byte === objectBegins) {
-      depth += 1;
-      if (depth === 1) isObject = byte === objectBegins;
-      if (depth === 2 && isObject && byte === arrayBegins) arrayFrom = from = at + 1;
-    } else if (byte === arrayEnds || byte === objectEnds) {
-      depth -= 1;
-      if (depth === 1 && arrayFrom !== undefined) {
-        if (from !== arrayFrom) yield { arrayFrom, from, until: at, isLast: true };
-        arrayFrom = undefined;
-      }
-    } else if (byte === comma && depth === 2 && arrayFrom !== undefined && at - from >= partBytes) {
-      if (!isBetweenItems(bytes, at)) continue;
-      yield { arrayFrom, from, until: at, isLast: false };
-      from = at + 1;
-    } else if (byte === comma && depth === 1 && isObject && at - membersFrom >= partBytes) {
-      if (!isBetweenItems(bytes, at)) continue;
-      yield { arrayFrom: undefined, from: membersFrom, until: at, isLast: false };
-      membersFrom = at + 1;
-    }
-    if (at < lookedUntil) continue;
-    lookedUntil = at + lookBytes;
-    await nextTurn();
-  }
-  if (arrayFrom !== undefined && from !== arrayFrom)
-    yield { arrayFrom, from, until: bytes.length, isLast: true };
+function isContinuation(byte = 0): boolean {
+  return (byte & 0xc0) === 0x80;
 }
 
-/** An extra comma is an error, which the parser reports at its place. */
-function isBetweenItems(bytes: Buffer, at: number): boolean {
-  let before = at - 1;
-  while (bytes[before]! <= space) before -= 1;
-  let after = at + 1;
-  while (bytes[after]! <= space) after += 1;
-  const next = bytes[after];
-  const isEnd = next === undefined || next === arrayEnds || next === objectEnds;
-  return bytes[before] !== comma && next !== comma && !isEnd;
-}
-
-/** Converts an index in the text of the pieces into a place in the whole text. */
-function placeOf(whole: Buffer, pieces: readonly Piece[], index: number): string {
+/** Converts an index in the text of the pieces into a position in the whole text. */
+function byteOf(pieces: readonly Piece[], index: number): number | undefined {
   let left = index;
-  let at = whole.length;
   for (const { bytes, from, isMade = false } of pieces) {
     const text = Buffer.from(bytes).toString();
-    if (left < text.length) {
-      at = isMade ? from : from + Buffer.byteLength(text.slice(0, left));
-      break;
-    }
+    if (left < text.length) return isMade ? from : from + Buffer.byteLength(text.slice(0, left));
     left -= text.length;
   }
-  const before = whole.toString('utf8', 0, at);
-  return placeIn(before, before.length);
+  return undefined;
+}
+
+/** As `placeIn`, for a position in bytes. */
+function* lineAndColumn(bytes: Buffer, until: number): Generator<void, string, void> {
+  let line = 1;
+  let column = 1;
+  for (let at = 0; at < until; at += 1) {
+    const byte = bytes[at];
+    if (byte === lineFeed || (byte === carriageReturn && bytes[at + 1] !== lineFeed)) {
+      line += 1;
+      column = 1;
+    } else if (!isContinuation(byte)) column += 1;
+    if (at % partBytes === 0) yield;
+  }
+  return `line ${line}, column ${column}`;
 }

@@ -39,6 +39,23 @@ describe('the memory for bodies', () => {
     expect([...small, large].flatMap(({ refusals }) => refusals)).toEqual([]);
   });
 
+  it('leaves room for others, however many bodies one tenant sends', () => {
+    const memory = new BodyMemory(400_000);
+    for (let body = 0; body < 3; body += 1) memory.take(100_000, 'user:mallory');
+    expect(() => memory.take(20_000, 'user:mallory')).toThrow('bodyMemoryBytesMax');
+    memory.take(70_000, 'user:anna');
+    memory.take(20_000, 'user:ben');
+  });
+
+  it('refuses the bodies of a tenant who has too much, and not those of a slower one', () => {
+    const memory = new BodyMemory(400_000);
+    const refused: string[] = [];
+    memory.share(() => refused.push('anna'), 'user:anna').holds(20_000);
+    memory.share(() => refused.push('mallory'), 'user:mallory').holds(350_000);
+    expect(refused).toEqual(['mallory']);
+    new BodyMemory(400_000).take(400_000, 'user:alone');
+  });
+
   it('has all its room again after what was refused or released', () => {
     const memory = new BodyMemory(50_000);
     for (let round = 0; round < 3; round += 1) {

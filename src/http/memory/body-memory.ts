@@ -4,13 +4,18 @@
  * Each body has its own limit, but a few dozen unfinished bodies could still fill the memory. When there is no room left, the
  * body whose sender has been silent for longest is refused. So clients that open many requests and send nothing lose before
  * those that send. Small bodies are left out; connectionsMax bounds them.
+ *
+ * One tenant gets only a part of the room that the others leave, so some room stays free for the next one. A node has two such
+ * memories: one for the bytes as they arrive, and one for the values that the parser makes of them.
  */
 
 import { failure, type TercetError } from '../../errors.ts';
+import type { Tenant } from '../../runtime/time-slices.ts';
 
 /** Smaller bodies are not counted: most requests are so small, and the buffers of their sockets hold as much anyway. */
 const smallBytesMax = 16_384;
 const retryAfterSeconds = 1;
+const tenantPart = 0.75;
 
 /** The memory of one request's body. */
 export interface BodyShare {
@@ -23,29 +28,42 @@ export interface BodyShare {
 
 interface Holding {
   bytes: number;
+  readonly tenant: Tenant | undefined;
   readonly giveUp: (error: TercetError) => void;
 }
 
 export class BodyMemory {
   readonly #bytesMax: number;
+  readonly #limit: string;
   #bytes = 0;
+  readonly #bytesOf = new Map<Tenant | undefined, number>();
   /** Incomplete bodies; those whose senders have been silent for longest come first. */
   readonly #arriving = new Set<Holding>();
 
-  constructor(bytesMax: number) {
+  /** @param limit the name of `bytesMax` in the table of limits */
+  constructor(bytesMax: number, limit = 'bodyMemoryBytesMax') {
     this.#bytesMax = bytesMax;
+    this.#limit = limit;
   }
 
-  /** @param giveUp ends the reading of this body, whose share is then released */
-  share(giveUp: (error: TercetError) => void): BodyShare {
-    const holding: Holding = { bytes: 0, giveUp };
+  /** The most that the bodies of one tenant get together. */
+  get tenantBytesMax(): number {
+    return Math.floor(this.#bytesMax * tenantPart);
+  }
+
+  /**
+   * @param giveUp ends the reading of this body, whose share is then released
+   * @param tenant undefined for an admin or a peer, who may use all the room
+   */
+  share(giveUp: (error: TercetError) => void, tenant?: Tenant): BodyShare {
+    const holding: Holding = { bytes: 0, tenant, giveUp };
     return {
       holds: (bytes) => {
         if (bytes <= smallBytesMax) return;
         this.#arriving.delete(holding);
         this.#arriving.add(holding);
         this.#hold(holding, bytes);
-        this.#makeRoom();
+        this.#makeRoom(holding);
       },
       complete: () => this.#arriving.delete(holding),
       release: () => this.#release(holding),
@@ -53,11 +71,11 @@ export class BodyMemory {
   }
 
   /** Counts bytes that are needed at once. @throws TercetError `service_unavailable` */
-  take(bytes: number): BodyShare {
+  take(bytes: number, tenant?: Tenant): BodyShare {
     let refused: TercetError | undefined;
     const share = this.share((error) => {
       refused = error;
-    });
+    }, tenant);
     share.holds(bytes);
     share.complete();
     if (refused !== undefined) throw refused;
@@ -65,15 +83,26 @@ export class BodyMemory {
   }
 
   #hold(holding: Holding, bytes: number): void {
-    this.#bytes += bytes - holding.bytes;
+    const more = bytes - holding.bytes;
+    if (more === 0) return;
+    const ofTenant = (this.#bytesOf.get(holding.tenant) ?? 0) + more;
+    if (ofTenant === 0) this.#bytesOf.delete(holding.tenant);
+    else this.#bytesOf.set(holding.tenant, ofTenant);
+    this.#bytes += more;
     holding.bytes = bytes;
   }
 
-  #makeRoom(): void {
+  #makeRoom(holding: Holding): void {
+    const { tenant } = holding;
     for (const silent of this.#arriving) {
-      if (this.#bytes <= this.#bytesMax) return;
+      // A body that is alone in the memory may fill it, so that the largest body fits.
+      const own =
+        tenant === undefined || holding.bytes === this.#bytes ? 0 : (this.#bytesOf.get(tenant) ?? 0);
+      if (own <= (this.#bytesMax - (this.#bytes - own)) * tenantPart) return;
+      // The refusal of another tenant's body would not help a tenant who has too much.
+      if (own > this.tenantBytesMax && silent.tenant !== tenant) continue;
       this.#release(silent);
-      silent.giveUp(noRoom());
+      silent.giveUp(this.#noRoom());
     }
   }
 
@@ -81,9 +110,9 @@ export class BodyMemory {
     this.#arriving.delete(holding);
     this.#hold(holding, 0);
   }
-}
 
-function noRoom(): TercetError {
-  const reason = 'The node is busy with other large requests. Nothing was written; try again.';
-  return failure('service_unavailable', reason, { retryAfterSeconds });
+  #noRoom(): TercetError {
+    const reason = `The node is busy with other large requests (${this.#limit}). Nothing was written; try again.`;
+    return failure('service_unavailable', reason, { retryAfterSeconds, limit: this.#limit });
+  }
 }

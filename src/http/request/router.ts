@@ -139,6 +139,7 @@ function onServer(exchange: Exchange, methods: Methods<ServerEndpoint>): Outcome
   const endpoint = select(exchange, methods);
   if (endpoint === undefined) return;
   requireServerLevel(exchange, endpoint.level);
+  exchange.hasRight = exchange.principal.isAdmin || exchange.principal.name !== undefined;
   return endpoint.handle(exchange);
 }
 
@@ -211,6 +212,7 @@ function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
   if (!target.id.startsWith('_local/')) {
     documentHooks(exchange, database)?.beforeRead(target.id, exchange.principal);
   }
+  exchange.hasRight = true;
   return endpoint.handle(exchange, database, target);
 }
 
@@ -223,6 +225,10 @@ function onDatabase(
   const endpoint = select(exchange, methods, alsoAllowed);
   if (endpoint === undefined) return;
   admitToDatabase(exchange, database, endpoint.level);
+  // Where hooks decide, the gate lets everybody pass. Only a user who posts one document may be writing his own.
+  const { principal, segments } = exchange;
+  const mayBeOwn = segments.length === 1 && principal.name !== undefined;
+  exchange.hasRight = principal.isAdmin || mayBeOwn || documentHooks(exchange, database) === undefined;
   return endpoint.handle(exchange, database);
 }
 
