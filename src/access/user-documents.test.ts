@@ -39,6 +39,11 @@ describe('writing', () => {
     expect(JSON.stringify(written)).not.toContain('hunter2');
   });
 
+  test('a request that was under way does not bring a deleted user back', async () => {
+    const writing = hooks().beforeEdit({ ...anna, roles: [], password: 'again' }, as('anna'));
+    await expect(writing).rejects.toMatchObject({ code: 'forbidden' });
+  });
+
   test('a document written back as it was read keeps its password', async () => {
     for (const reader of [admin, as('anna')]) {
       const read = hooks().afterRead({ ...stored, _rev: '1-a' }, reader);

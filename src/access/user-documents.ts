@@ -53,6 +53,9 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       const current = context.current(id);
       if (edit._deleted === true) return edit;
       checkUserDocument(edit, principal, current);
+      // The body of a request can arrive long after its login was checked.
+      if (current === undefined && !principal.isAdmin && principal.by !== 'anonymous')
+        throw failure('forbidden', 'This user was deleted. Only a server admin can create it again.');
       if (current === undefined)
         await context.beforeCreation?.(String(edit.name), { isReplicated: edit._rev !== undefined });
       else await context.beforeChange?.(String(edit.name));
