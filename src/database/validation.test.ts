@@ -29,12 +29,12 @@ function reasonsOf(outcomes: readonly EditOutcome[]): readonly (string | undefin
 function slowJudge() {
   const asked: (() => void)[] = [];
   let tell = (): void => undefined;
-  const judge: Judge = async (functions, texts) => {
+  const judge: Judge = async (functions, texts, database) => {
     await new Promise<void>((answer) => {
       asked.push(answer);
       tell();
     });
-    return judgeAtOnce(functions, texts);
+    return judgeAtOnce(functions, texts, database);
   };
   const nextAsked = async (): Promise<() => void> => {
     if (asked.length === 0) await new Promise<void>((resolve) => (tell = resolve));

@@ -55,6 +55,7 @@ export const shownToFunctions: RenderOptions = { revisionsMax: 20 };
 export type Judge = (
   functions: ValidationFunctions,
   texts: readonly string[],
+  database: string,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
 export interface ValidationContext extends ReadContext {
@@ -219,7 +220,7 @@ export class Validation {
     const { judge } = this.#context;
     if (judge === undefined)
       throw failure('not_implemented', 'Functions of design documents do not run here.');
-    return judge(functions, texts);
+    return judge(functions, texts, this.#context.name);
   }
 
   #argumentsOf({ document, former }: Proposal, author: Author): string {

@@ -20,6 +20,9 @@ const designsMax = 64;
 /** After this time other questions have their turn. */
 const turnMs = 50;
 
+/** A refusal goes to the main thread and into an answer, once for each write of a request. */
+const answerLengthMax = 100_000;
+
 type Engine = Awaited<ReturnType<typeof loadEngine>>;
 type GiveSign = (sign: unknown) => void;
 
@@ -124,7 +127,12 @@ export class FunctionWork {
     text: string,
     giveSign: GiveSign | undefined,
   ): ToldFailure | undefined {
+    const endsAt = performance.now() + this.#limits.timeMsMax;
     for (const design of designs) {
+      if (performance.now() > endsAt) {
+        const reason = `The validate_doc_update functions were stopped: together they take longer than ${this.#limits.timeMsMax / 1_000} seconds`;
+        return { code: 'function_failed', reason, isExhausted: true };
+      }
       giveSign?.(design.id);
       const refusal =
         design.bySelector === undefined ? this.#byFunction(design, text) : design.bySelector(text);
@@ -173,7 +181,11 @@ export class FunctionWork {
     if (number instanceof FunctionFault)
       return { code: 'compilation_error', reason: `${notCompiled(path, number.message)} (${design.id})` };
     const answer = faultOf(() => use(sandbox, number));
-    if (!(answer instanceof FunctionFault)) return answer;
+    if (!(answer instanceof FunctionFault)) {
+      if (answer.length <= answerLengthMax) return answer;
+      const reason = `The ${functionName(path)} of ${design.id} failed: it gives more than ${answerLengthMax} characters`;
+      return { code: 'function_failed', reason };
+    }
     // The failed function may have left the sandbox in any state, so it is closed.
     close(design);
     const isExhausted = answer.kind === 'time' || answer.kind === 'memory' ? true : undefined;

@@ -149,7 +149,7 @@ export const harness = String.raw`(function (localize) {
     },
 
     // Gives the rows of each document, or the reason why it has none.
-    map(number, documentsText, rowsMax) {
+    map(number, documentsText, rowsMax, lengthMax) {
       const documents = parse(documentsText);
       let answer = '';
       for (let at = 0; at < documents.length; at++) {
@@ -158,7 +158,9 @@ export const harness = String.raw`(function (localize) {
         let told;
         try {
           functions[number](frozen(documents[at]));
-          told = rowCount > rowsMax ? text({ error: 'it emits ' + rowCount + ' rows' }) : '[' + rows + ']';
+          if (rowCount > rowsMax) told = text({ error: 'it emits ' + rowCount + ' rows' });
+          else if (rows.length > lengthMax) told = text({ error: 'it emits more than ' + lengthMax + ' characters' });
+          else told = '[' + rows + ']';
         } catch (error) {
           told = text({ error: reasonOf(error) });
         }

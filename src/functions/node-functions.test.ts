@@ -22,7 +22,7 @@ function designWith(source: string, id = '_design/v'): DesignText {
 
 async function judged(design: DesignText, ...documents: readonly object[]): Promise<readonly unknown[]> {
   const texts = documents.map((document) => JSON.stringify([document, null, {}, {}]));
-  const refusals = await functions.judge([design], texts);
+  const refusals = await functions.judge([design], texts, design.id);
   return refusals.map((refusal) => refusal && `${refusal.error}: ${refusal.reason}`);
 }
 
@@ -69,6 +69,32 @@ describe('A validation', () => {
     const reason = `function_failed: The validate_doc_update function of _design/v was stopped: ${why}`;
     expect(mixed).toEqual([undefined, reason, undefined]);
     expect(others).toEqual([undefined, 'forbidden: no']);
+  });
+
+  it('does not wait for all slow writes of another database', async () => {
+    const slow = 'function () { for (var end = Date.now() + 200; Date.now() < end; ); }';
+    const quick = designWith('function () {}', '_design/quick');
+    await judged(quick, {});
+    let done = 0;
+    const slowOnes = [1, 2, 3, 4].map(async (n) => {
+      await judged(designWith(`${slow} // ${n}`, '_design/slow'), {});
+      done += 1;
+    });
+    await judged(quick, {});
+    expect(done).toBeLessThan(3);
+    await Promise.all(slowOnes);
+  });
+
+  it('shares its time with the other validations of the write', async () => {
+    const slow = 'function () { for (var end = Date.now() + 300; Date.now() < end; ); }';
+    const designs = [1, 2, 3, 4].map((n) => designWith(slow, `_design/${n}`));
+    const [refusal] = await functions.judge(designs, ['[{},null,{},{}]'], 'many');
+    expect(refusal?.reason).toContain('0.5 seconds');
+  });
+
+  it('does not hand a huge reason to the node', async () => {
+    const [told] = await judged(designWith(`function () { throw { forbidden: 'x'.repeat(200000) }; }`), {});
+    expect(told).toMatch(/^function_failed: .{1,200}characters$/);
   });
 
   it('is not tried again and again for the documents of a moment', async () => {
@@ -124,16 +150,22 @@ describe('A design document', () => {
   const fine = 'function () {}';
 
   it('is taken when all of its functions compile', async () => {
-    await functions.mustCompile({
-      views: {
-        lib: { a: 'not ( compiled' },
-        v: { map: fine, reduce: '_sum' },
-        w: { map: fine, reduce: fine },
+    await functions.mustCompile(
+      {
+        views: {
+          lib: { a: 'not ( compiled' },
+          v: { map: fine, reduce: '_sum' },
+          w: { map: fine, reduce: fine },
+        },
+        filters: { f: 'function f(doc, req) { return true; };', m: { map: fine } },
+        validate_doc_update: '(doc) => {}',
       },
-      filters: { f: 'function f(doc, req) { return true; };', m: { map: fine } },
-      validate_doc_update: '(doc) => {}',
-    });
-    await functions.mustCompile({ language: 'erlang', views: { v: { map: 'fun({Doc}) -> ok end.' } } });
+      'user:ann',
+    );
+    await functions.mustCompile(
+      { language: 'erlang', views: { v: { map: 'fun({Doc}) -> ok end.' } } },
+      'user:ann',
+    );
   });
 
   it.each([
@@ -143,7 +175,7 @@ describe('A design document', () => {
     [{ filters: { f: {} } }, "filter function 'f'"],
     [{ validate_doc_update: '42' }, 'validate_doc_update function'],
   ])('is refused with the name of what does not compile: %j', async (design, name) => {
-    const error = await functions.mustCompile(design).catch((cause: unknown) => cause);
+    const error = await functions.mustCompile(design, 'user:ann').catch((cause: unknown) => cause);
     expect(error).toBeInstanceOf(TercetError);
     expect(error).toMatchObject({ code: 'compilation_error' });
     expect((error as TercetError).reason).toMatch(

@@ -8,17 +8,18 @@
  * 1. A function that was stopped once, or took long, runs in a second thread from then on, where it delays only other slow
  *    ones.
  * 2. If a thread ends, its waiting questions are asked again, except the one that it was working on.
- * 3. Feeds ask one after the other, so a write waits for one of them at most.
+ * 3. Databases take turns in each thread. The feeds of a database have one turn together, apart from its writes.
  */
 
 import type { Database } from '../database/database.ts';
-import type { ChangesFilter, DesignText, DocumentRevision, ValidationFunctions } from '../database/model.ts';
+import type { ChangesFilter, DesignText, DocumentRevision } from '../database/model.ts';
 import { type Judge, shownToFunctions } from '../database/validation.ts';
 import { renderDocument } from '../document/document.ts';
 import { assert, failure, type TercetError } from '../errors.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { Moment } from '../runtime/moment.ts';
 import { ThreadEnded } from '../runtime/thread.ts';
+import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type { DesignFunctions, FilterWish } from '../services/functions.ts';
 import { functionName } from './function-names.ts';
 import type {
@@ -52,56 +53,68 @@ interface Waiting {
   readonly reject: (cause: unknown) => void;
 }
 
+interface Lane {
+  readonly thread: TaughtThread;
+  readonly queue: ThreadQueue;
+}
+
+/** The design documents that a question needs, and the tenant in whose turn it is asked. */
+interface Asker {
+  readonly tenant: string;
+  readonly designs: readonly LearnedDesign[];
+}
+
 export class NodeFunctions implements DesignFunctions {
   readonly #answerMsMax: number;
-  readonly #thread: TaughtThread;
-  readonly #slowThread: TaughtThread;
+  readonly #lane: Lane;
+  readonly #slowLane: Lane;
   /** Digests of slow design documents. */
   readonly #slow = new Set<string>();
-  readonly #writes = new Moment<ValidationFunctions, Waiting>({
+  readonly #writes = new Moment<Asker, Waiting>({
     itemsMax: writesAtOnce,
     bytesMax: textAtOnce,
-    send: (functions, writes) => void this.#judgeAll(functions.map(learned), writes),
+    send: (asker, writes) => void this.#judgeAll(asker, writes),
   });
   #isClosed = false;
 
   constructor(limits: FunctionLimits = functionLimits) {
     const module = new URL('./function-thread', import.meta.url);
     const options = { module, data: limits, heapMegabytesMax };
-    this.#thread = new TaughtThread(options);
-    this.#slowThread = new TaughtThread(options);
+    this.#lane = { thread: new TaughtThread(options), queue: new ThreadQueue() };
+    this.#slowLane = { thread: new TaughtThread(options), queue: new ThreadQueue() };
     this.#answerMsMax = limits.timeMsMax + graceMs;
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([this.#thread.close(), this.#slowThread.close()]);
+    await Promise.all([this.#lane.thread.close(), this.#slowLane.thread.close()]);
   }
 
-  async mustCompile(design: object): Promise<void> {
+  async mustCompile(design: object, tenant: string): Promise<void> {
     const paths = functionPaths(design);
     if (paths.length === 0) return;
     const question = { kind: 'compile', text: JSON.stringify(design), paths } as const;
-    const fault = await this.#ask<ToldFailure | undefined>(question, []);
+    const fault = await this.#ask<ToldFailure | undefined>(question, { tenant, designs: [] });
     if (fault !== undefined) throw failure(fault.code, fault.reason);
   }
 
   // --- writes
 
-  readonly judge: Judge = (functions, texts) => {
-    const name = functions.map(({ digest }) => digest).join();
+  readonly judge: Judge = (functions, texts, database) => {
+    const asker = { tenant: `database:${database}`, designs: functions.map(learned) };
+    const name = [database, ...functions.map(({ digest }) => digest)].join();
     return Promise.all(
       texts.map(
         (text) =>
           new Promise<TercetError | undefined>((resolve, reject) => {
-            this.#writes.add(name, functions, { text, resolve, reject }, text.length);
+            this.#writes.add(name, asker, { text, resolve, reject }, text.length);
           }),
       ),
     );
   };
 
-  async #judgeAll(designs: readonly LearnedDesign[], writes: readonly Waiting[]): Promise<void> {
-    const digests = designs.map(({ digest }) => digest);
+  async #judgeAll(asker: Asker, writes: readonly Waiting[]): Promise<void> {
+    const digests = asker.designs.map(({ digest }) => digest);
     let left = writes;
     let atOnce = writes.length;
     let exhausted = 0;
@@ -116,7 +129,7 @@ export class NodeFunctions implements DesignFunctions {
       while (left.length > 0) {
         const texts = left.slice(0, atOnce).map(({ text }) => text);
         try {
-          settle(await this.#ask<Verdicts>({ kind: 'judge', digests, texts }, designs));
+          settle(await this.#ask<Verdicts>({ kind: 'judge', digests, texts }, asker));
         } catch (cause) {
           if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
           // One of these writes ended the thread. Asking one by one finds it, and names the function.
@@ -141,9 +154,10 @@ export class NodeFunctions implements DesignFunctions {
     const path = filterPath(JSON.parse(text), wish);
     const design = { id, digest: digest128(bytes), text };
     const requestText = JSON.stringify(request);
+    const tenant = `feeds:${database.name}`;
     return {
       kind: 'function',
-      passes: (documents) => this.#passes({ design, path, request: requestText }, documents),
+      passes: (documents) => this.#passes({ design, path, request: requestText, tenant }, documents),
     };
   }
 
@@ -165,10 +179,10 @@ export class NodeFunctions implements DesignFunctions {
     throw failure(told.failure.code, `${told.failure.reason}${where}`);
   }
 
-  async #filtered({ design, path, request }: Filter, documents: string): Promise<Passed> {
+  async #filtered({ design, path, request, tenant }: Filter, documents: string): Promise<Passed> {
     const question = { kind: 'filter', digest: design.digest, path, documents, request } as const;
     try {
-      return await this.#ask<Passed>(question, [design]);
+      return await this.#ask<Passed>(question, { tenant, designs: [design] });
     } catch (cause) {
       if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
       const told = stopped(
@@ -183,23 +197,36 @@ export class NodeFunctions implements DesignFunctions {
   // --- threads
 
   /** @throws ThreadEnded if this question ended the thread */
-  async #ask<Answer>(question: FunctionQuestion, designs: readonly LearnedDesign[]): Promise<Answer> {
+  async #ask<Answer>(question: FunctionQuestion, { designs, tenant }: Asker): Promise<Answer> {
     for (let attempt = 1; ; attempt += 1) {
       if (this.#isClosed) throw stopping();
-      const isSlow = designs.some(({ digest }) => this.#slow.has(digest));
-      const thread = isSlow ? this.#slowThread : this.#thread;
+      const lane = this.#laneOf(designs);
       try {
-        const { told, tookMs } =
-          question.kind === 'filter'
-            ? await thread.askInTurn<Answer>(question, designs, this.#answerMsMax)
-            : await thread.ask<Answer>(question, designs, this.#answerMsMax);
-        if (tookMs > slowMs) this.#noteSlow(designs);
-        return told;
+        const answer = await lane.queue.run(tenant, async () => {
+          // The function may have proved slow while this question waited.
+          if (this.#laneOf(designs) !== lane) return undefined;
+          return this.#timed<Answer>(lane.thread, question, designs);
+        });
+        if (answer !== undefined) return answer.told;
       } catch (cause) {
         if (!(cause instanceof ThreadEnded)) throw cause;
-        if (cause.isTooSlow) this.#noteSlow(designs);
-        if (cause.isTooSlow || attempt === attemptsMax) throw cause;
+        if (cause.isTooSlow || attempt >= attemptsMax) throw cause;
       }
+    }
+  }
+
+  #laneOf(designs: readonly LearnedDesign[]): Lane {
+    return designs.some(({ digest }) => this.#slow.has(digest)) ? this.#slowLane : this.#lane;
+  }
+
+  async #timed<Answer>(thread: TaughtThread, question: FunctionQuestion, designs: readonly LearnedDesign[]) {
+    try {
+      const answer = await thread.ask<Answer>(question, designs, this.#answerMsMax);
+      if (answer.tookMs > slowMs) this.#noteSlow(designs);
+      return answer;
+    } catch (cause) {
+      if (cause instanceof ThreadEnded && cause.isTooSlow) this.#noteSlow(designs);
+      throw cause;
     }
   }
 
@@ -213,6 +240,7 @@ interface Filter {
   readonly design: LearnedDesign;
   readonly path: FunctionPath;
   readonly request: string;
+  readonly tenant: string;
 }
 
 const validationPath = ['validate_doc_update'];

@@ -35,6 +35,9 @@ export const functionLimits: FunctionLimits = {
   stackBytesMax: 256 * 1024,
 };
 
+/** Functions choose the words of their errors, which the main thread gets. */
+export const reasonLengthMax = 2_000;
+
 export type FaultKind = 'compilation' | 'thrown' | 'time' | 'memory';
 
 /** An error in a user's function. The message is for its author. */
@@ -135,14 +138,15 @@ export class Sandbox {
     const { lineNumber, message, name } = (typeof told === 'object' && told !== null ? told : {}) as {
       readonly [member: string]: unknown;
     };
-    const text = message === undefined ? String(told) : `${String(name)}: ${String(message)}`;
+    const whole = message === undefined ? String(told) : `${String(name)}: ${String(message)}`;
+    const text = whole.slice(0, reasonLengthMax);
     if (message === 'interrupted')
       return new FunctionFault('time', `it takes longer than ${this.#limits.timeMsMax / 1_000} seconds`);
     if (message === 'out of memory') {
       const megabytes = this.#limits.memoryBytesMax / 1_000_000;
       return new FunctionFault('memory', `it takes more than ${megabytes} MB of memory`);
     }
-    return new FunctionFault(kind, lineNumber === undefined ? text : `${text} (line ${String(lineNumber)})`);
+    return new FunctionFault(kind, lineNumber === undefined ? text : `${text} (line ${Number(lineNumber)})`);
   }
 }
 

@@ -17,6 +17,15 @@ export type SelectorValidation = (text: string) => ToldFailure | undefined;
 export function selectorValidation(id: string, design: JsonObject): SelectorValidation | undefined {
   const { language, validate_doc_update: selector } = design;
   if (language !== 'query' || typeof selector !== 'object') return undefined;
+  // Compiling may take long, so it waits for the first write, whose time is limited.
+  let compiled: SelectorValidation | undefined;
+  return (text) => {
+    compiled ??= compiledValidation(id, selector);
+    return compiled(text);
+  };
+}
+
+function compiledValidation(id: string, selector: unknown): SelectorValidation {
   try {
     const matches = compileSelector(selector);
     return (text) => {

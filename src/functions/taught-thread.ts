@@ -13,7 +13,6 @@ export class TaughtThread {
    * Whether the thread has answered before. A new one has to load its engine first, and that time does not count for limits.
    */
   #isWarm = false;
-  #inTurn: Promise<unknown> = Promise.resolve();
 
   constructor(options: ThreadOptions) {
     this.#thread = new Thread(options);
@@ -38,13 +37,6 @@ export class TaughtThread {
       this.#taught.clear();
       throw cause;
     }
-  }
-
-  /** As {@link ask}, after all other questions that were asked this way. */
-  askInTurn<Answer>(...asked: Parameters<TaughtThread['ask']>): Promise<Timed<Answer>> {
-    const answer = this.#inTurn.then(() => this.ask<Answer>(...asked));
-    this.#inTurn = answer.catch(() => undefined);
-    return answer;
   }
 
   close(): Promise<void> {

@@ -6,11 +6,18 @@
  *            number  │ its rows: row-index.ts
  */
 
-import { createHash } from 'node:crypto';
+import { createHash, randomInt } from 'node:crypto';
 import type { IndexedPlace } from '../database/index-feed.ts';
 import { parseFieldPath, valueAt } from '../document/field-paths.ts';
+import { isJsonObject } from '../document/json-values.ts';
 import { failure } from '../errors.ts';
-import { FunctionFault, type FunctionLimits, loadEngine, Sandbox } from '../functions/sandbox.ts';
+import {
+  FunctionFault,
+  type FunctionLimits,
+  loadEngine,
+  reasonLengthMax,
+  Sandbox,
+} from '../functions/sandbox.ts';
 import { supplementsFor } from '../functions/supplements.ts';
 import { builtInReducer, type Reducer } from '../query/built-in-reduces.ts';
 import { compileSelector } from '../query/selector.ts';
@@ -45,6 +52,12 @@ import { isOverflow, userReducer } from './user-reducer.ts';
 /** A longer key is nearly always a mistake. */
 const keyBytesMax = 32_768;
 const rowsPerDocumentMax = 10_000;
+/** The rows of one document together. The main thread passes each row on in one piece. */
+const emittedLengthMax = 16_000_000;
+/** After this time a question ends at its next chance, so that other databases have their turn. */
+const turnMs = 150;
+/** A longer reduction leaves the thread as text, because the main thread would take long to build its objects. */
+const builtLengthMax = 10_000;
 const pageBytes = 262_144;
 const pageItemsMax = 2_000;
 /** Rows that are reduced at once. After that other questions get their answers. */
@@ -65,11 +78,11 @@ type GiveSign = (sign: unknown) => void;
 type Mapped = readonly EmittedRow[] | Failed;
 
 interface Mapper {
-  /** Yields the rows of each document, or the reason why it has none. */
+  /** Yields the rows of each document, or the reason why it has none. `pause` stands between them, after long work without a result. */
   readonly map: (
     documents: readonly ChangedDocument[],
     how: { readonly isCareful: boolean; readonly giveSign: GiveSign },
-  ) => Iterable<Mapped>;
+  ) => Iterable<Mapped | 'pause'>;
   readonly close: () => void;
 }
 
@@ -78,12 +91,27 @@ interface Failed {
   readonly isOverLimit?: boolean;
 }
 
+const endless: Failed = { error: 'it does not come to an end', isOverLimit: true };
+
 interface Opened {
   readonly rows: RowIndex<Header>;
   readonly mapper: Mapper;
   readonly reducers: Map<string, Reducer>;
   /** Sandboxes of the reducers. */
   readonly sandboxes: Sandbox[];
+  /** The batch that is being taken. */
+  taking?: Taking | undefined;
+}
+
+interface Taking {
+  readonly steps: AsyncGenerator<undefined, IndexState>;
+  readonly turn: Turn;
+}
+
+/** The question in which a batch goes on. */
+interface Turn {
+  giveSign: GiveSign;
+  endsAt: number;
 }
 
 interface Cursor {
@@ -106,7 +134,8 @@ export class IndexWork {
   readonly #cursors = new Map<number, Cursor>();
   readonly #cache = new RowCache();
   readonly #sizes: IndexSizes;
-  #lastCursor = 0;
+  /** A query may still have a cursor of an earlier thread, which must not name another query's rows. */
+  #lastCursor = randomInt(2 ** 47);
 
   private constructor(
     level: PlainLevel,
@@ -139,8 +168,13 @@ export class IndexWork {
         return undefined;
       case 'open':
         return this.#open(question.database, question.definition);
-      case 'take':
-        return this.#take(question, giveSign);
+      case 'take': {
+        const turn = { giveSign, endsAt: 0 };
+        this.#indexOf(question.index).taking = { steps: this.#take(question, turn), turn };
+        return this.#takeOn(question.index, giveSign);
+      }
+      case 'takeOn':
+        return this.#takeOn(question.index, giveSign);
       case 'bytes':
         return this.#sizes.bytes(question.database, question);
       case 'clear':
@@ -149,7 +183,11 @@ export class IndexWork {
       case 'reduce': {
         const { rows } = this.#indexOf(question.index);
         const reducer = question.reduce && this.#reducer(question.index, question.reduce);
-        return rows.refresh(reducer && withSigns(reducer, giveSign), reducedAtOnce);
+        return rows.refresh(
+          reducer && withSigns(reducer, giveSign),
+          reducedAtOnce,
+          performance.now() + turnMs,
+        );
       }
       case 'offset': {
         const { rows } = this.#indexOf(question.index);
@@ -164,9 +202,10 @@ export class IndexWork {
         const { descending, limit, skip = 0 } = question.query;
         const range = rangeOf(rows, question.query);
         const items = skip === 0 ? await rows.shortPage(range, { descending, limit }) : undefined;
-        if (items !== undefined) return { items, cursor: undefined };
+        const shown = question.query.namesDocuments === true ? withNamedDocument : (row: string) => row;
+        if (items !== undefined) return { items: items.map(shown), cursor: undefined };
         const texts = rows.rows(range, { descending, skip });
-        return this.#page({ index: question.index, items: textsOf(texts, limit) });
+        return this.#page({ index: question.index, items: textsOf(texts, shown, limit) });
       }
       case 'groups':
         return this.#groups(question, giveSign);
@@ -216,9 +255,9 @@ export class IndexWork {
   /** Closes the least recently used indexes, as each takes memory of the engine. Indexes that a query is reading stay open. */
   #closeOthers(): void {
     const inUse = new Set([...this.#cursors.values()].map(({ index }) => index));
-    for (const number of this.#opened.keys()) {
+    for (const [number, { taking }] of this.#opened) {
       if (this.#opened.size <= openIndexesMax) return;
-      if (!inUse.has(number)) this.#close(number);
+      if (!inUse.has(number) && taking === undefined) this.#close(number);
     }
   }
 
@@ -260,7 +299,20 @@ export class IndexWork {
     return { place: at?.place ?? 0, failures, lastFailure, fileBytes: await rows.fileBytes() };
   }
 
-  async #take(
+  /** Undefined: the batch needs another turn. */
+  async #takeOn(index: number, giveSign: GiveSign): Promise<IndexState | undefined> {
+    const opened = this.#indexOf(index);
+    const { taking } = opened;
+    if (taking === undefined) throw new IndexClosed();
+    opened.taking = undefined;
+    Object.assign(taking.turn, { giveSign, endsAt: performance.now() + turnMs });
+    const { done, value } = await taking.steps.next();
+    if (done !== true) opened.taking = taking;
+    return value;
+  }
+
+  /** Pauses only while it maps documents, so queries in between see no part of the batch. */
+  async *#take(
     {
       after,
       areNew,
@@ -271,8 +323,9 @@ export class IndexWork {
       size,
       through,
     }: Extract<IndexQuestion, { kind: 'take' }>,
-    giveSign: GiveSign,
-  ): Promise<IndexState> {
+    turn: Turn,
+  ): AsyncGenerator<undefined, IndexState> {
+    const giveSign: GiveSign = (sign) => turn.giveSign(sign);
     const { mapper, rows } = this.#indexOf(index);
     const { header } = rows;
     if ((header?.place ?? 0) !== after) throw new IndexClosed();
@@ -287,11 +340,16 @@ export class IndexWork {
     const taken: IndexedDocument[] = [];
     for (const document of documents) {
       const { id } = document;
-      const found = isKnown(document) ? [] : checked(mapped.next().value as Mapped);
+      let next: Mapped | 'pause' = isKnown(document) ? [] : 'pause';
+      while (next === 'pause') {
+        if (performance.now() > turn.endsAt) yield;
+        next = mapped.next().value;
+      }
+      const found = checked(next);
       taken.push({ id, rows: 'error' in found ? [] : found });
       if (!('error' in found)) continue;
       failures += 1;
-      lastFailure = { id, reason: found.error };
+      lastFailure = { id, reason: found.error.slice(0, reasonLengthMax) };
       if (found.isOverLimit !== true) continue;
       overLimit.push({ id, revision: revisionIn(document) });
       if (isRunning({ overLimit })) continue;
@@ -319,7 +377,13 @@ export class IndexWork {
     const mapTexts = (texts: readonly string[]): readonly Mapped[] | FunctionFault => {
       if (texts.length === 0) return [];
       try {
-        const text = sandbox.call('map', number, `[${texts.join(',')}]`, rowsPerDocumentMax);
+        const text = sandbox.call(
+          'map',
+          number,
+          `[${texts.join(',')}]`,
+          rowsPerDocumentMax,
+          emittedLengthMax,
+        );
         const found = JSON.parse(text) as readonly (readonly [unknown, unknown][] | Failed)[];
         return found.map((rows) => ('error' in rows ? rows : rows.map(([key, value]) => ({ key, value }))));
       } catch (error) {
@@ -332,7 +396,7 @@ export class IndexWork {
     };
     const mapAlone = ({ id, isBlamed, text }: ChangedDocument, giveSign: GiveSign): Mapped => {
       if (text === undefined) return [];
-      if (isBlamed === true) return { error: 'it does not come to an end', isOverLimit: true };
+      if (isBlamed === true) return endless;
       giveSign(id);
       const mapped = mapTexts([text]);
       return mapped instanceof FunctionFault ? { error: mapped.message, isOverLimit: true } : mapped[0]!;
@@ -340,9 +404,10 @@ export class IndexWork {
     function* map(
       documents: readonly ChangedDocument[],
       { giveSign, isCareful }: Parameters<Mapper['map']>[1],
-    ): Generator<Mapped> {
+    ): Generator<Mapped | 'pause'> {
       const texts = documents.flatMap(({ text }) => (text === undefined ? [] : [text]));
       const mapped = isCareful ? undefined : mapTexts(texts);
+      if (mapped instanceof FunctionFault) yield 'pause';
       let place = 0;
       for (const document of documents) {
         // One document of the batch failed. Mapping them one by one gives the others their rows.
@@ -397,7 +462,7 @@ export class IndexWork {
       for await (const { key, value } of rows.groups(rangeOf(rows, query), { descending, level, reducer }))
         yield isOverflow(value)
           ? { key: null, error: 'reduce_overflow_error', reason: value.reduce_overflow_error }
-          : { key, value: finish === undefined ? value : finish(value) };
+          : shownGroup(key, finish === undefined ? value : finish(value));
     }
     return this.#page({ index, items: finished() });
   }
@@ -405,12 +470,14 @@ export class IndexWork {
   async #page(cursor: Cursor): Promise<Page<unknown>> {
     const { items } = cursor;
     const page: unknown[] = [];
+    const endsAt = performance.now() + turnMs;
     let bytes = 0;
     while (bytes < pageBytes && page.length < pageItemsMax) {
       const { done, value } = await items.next();
       if (done === true) return { items: page, cursor: undefined };
       page.push(value);
-      bytes += typeof value === 'string' ? value.length : 100;
+      bytes += typeof value === 'string' ? value.length : JSON.stringify(value).length;
+      if (performance.now() > endsAt) break;
     }
     this.#lastCursor += 1;
     this.#cursors.set(this.#lastCursor, cursor);
@@ -508,14 +575,28 @@ function rangeOf(rows: RowIndex<Header>, query: RowQuery): RowRange {
   return { ...(first && { from: first }), ...(behind && { to: behind }) };
 }
 
+/** See {@link RowQuery.namesDocuments}. */
+function withNamedDocument(row: string): string {
+  const { id, value } = JSON.parse(row) as { readonly id: string; readonly value: unknown };
+  const { _id, _rev } = isJsonObject(value) ? value : {};
+  const named = { id: typeof _id === 'string' ? _id : id, ...(typeof _rev === 'string' && { rev: _rev }) };
+  return `${JSON.stringify(named)}\n${row}`;
+}
+
+function shownGroup(key: unknown, value: unknown): ReducedGroup {
+  const valueJson = JSON.stringify(value);
+  return valueJson?.length > builtLengthMax ? { key, valueJson } : { key, value };
+}
+
 async function* textsOf(
   texts: AsyncIterable<string>,
+  shown: (row: string) => string,
   limit = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<string> {
   let left = limit;
   if (left === 0) return;
   for await (const text of texts) {
-    yield text;
+    yield shown(text);
     left -= 1;
     if (left === 0) return;
   }
@@ -524,13 +605,17 @@ async function* textsOf(
 function fieldMapper({ fields, filter }: Extract<IndexDefinition, { kind: 'fields' }>): Mapper {
   const paths = fields.map(parseFieldPath);
   const matches = filter === undefined ? () => true : compileSelector(filter);
-  const map: Mapper['map'] = (documents) =>
-    documents.map(({ text }) => {
-      if (text === undefined) return [];
-      const document: unknown = JSON.parse(text);
-      const key = paths.map((path) => valueAt(document, path));
-      return key.includes(undefined) || !matches(document) ? [] : [{ key, value: null }];
-    });
+  const rowsOf = (text: string): Mapped => {
+    const document: unknown = JSON.parse(text);
+    const key = paths.map((path) => valueAt(document, path));
+    return key.includes(undefined) || !matches(document) ? [] : [{ key, value: null }];
+  };
+  const map: Mapper['map'] = function* (documents, { giveSign, isCareful }) {
+    for (const { id, isBlamed, text } of documents) {
+      if (isCareful) giveSign(id);
+      yield text === undefined ? [] : isBlamed === true ? endless : rowsOf(text);
+    }
+  };
   return { map, close: () => undefined };
 }
 

@@ -332,3 +332,57 @@ describe('An index that was stored in the first edition', () => {
     60_000,
   );
 });
+
+describe('Databases share the thread of indexes', () => {
+  const slowMap = (key: number): IndexDefinition => ({
+    kind: 'map',
+    source: `function () { for (var end = Date.now() + 300; Date.now() < end; ); emit(${key}); }`,
+    library: {},
+  });
+
+  it.each([
+    ['several slow views', 4, 1],
+    ['one batch of slow documents', 1, 6],
+  ])(
+    'so a small view does not wait for %s',
+    async (_, views, documents) => {
+      const { database, databases, indexes } = await begin();
+      const other = await databases.create('other');
+      await write(other, 'a', { year: 1 });
+      for (let at = 0; at < documents; at++) await write(database, `d${at}`, {});
+      const asked = vi.spyOn(Thread.prototype, 'ask');
+      let isDone = false;
+      const slowOnes = Promise.all(
+        Array.from({ length: views }, (_, key) => indexes.open(database, slowMap(key), 'true')),
+      ).finally(() => {
+        isDone = true;
+      });
+      while (!asked.mock.calls.some(([question]) => (question as IndexQuestion).kind === 'take'))
+        await setImmediate();
+      expect(await rowsOf(await indexes.open(other, byYear, 'true'))).toHaveLength(1);
+      expect(isDone).toBe(false);
+      for (const { rowCount } of await slowOnes) expect(rowCount).toBe(documents);
+    },
+    30_000,
+  );
+
+  it('so a partial index leaves out a document for which its selector takes too long', async () => {
+    const { database, indexes } = await begin();
+    await write(database, 'long', { text: 'a'.repeat(65_000) });
+    await write(database, 'short', { text: 'b0' });
+    const filter = { $or: Array.from({ length: 200 }, (_, at) => ({ text: { $regex: `(a?){200}b${at}` } })) };
+    const index = await indexes.open(database, { kind: 'fields', fields: ['_id'], filter }, 'true');
+    expect(await rowsOf(index)).toMatchObject([{ id: 'short' }]);
+  }, 60_000);
+
+  it('so a long reduction leaves it as text', async () => {
+    const { database, indexes } = await begin();
+    const value = Array.from({ length: 10_000 }, () => 1);
+    for (const id of ['a', 'b', 'c']) await write(database, id, { value });
+    const index = await indexes.open(database, { ...byYear, source: '(doc) => emit(1, doc.value)' }, 'true');
+    const groups: unknown[] = [];
+    for await (const page of index.groups(all, { source: '_sum', library: {} }, undefined))
+      groups.push(...page);
+    expect(groups).toEqual([{ key: 1, valueJson: JSON.stringify(value.map(() => 3)) }]);
+  });
+});

@@ -7,6 +7,7 @@
  * 1. An index has the changes committed on this node, in the order of the changes feed, and knows its place in the feed.
  * 2. A query for the present state waits until the index has every write from before the query.
  * 3. The thread may end at any moment. A new thread continues from the last batch on its disk.
+ * 4. Databases take turns in the thread. A long batch is taken in several turns.
  */
 
 import type { Database } from '../database/database.ts';
@@ -17,6 +18,7 @@ import { failure, isErrorCode } from '../errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { Thread, ThreadEnded } from '../runtime/thread.ts';
+import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type {
   IndexDefinition,
   IndexerTask,
@@ -93,6 +95,7 @@ interface Building {
 export class NodeIndexes implements Indexes {
   readonly #options: NodeIndexesOptions;
   readonly #thread: Thread<IndexQuestion>;
+  readonly #queue = new ThreadQueue();
   /** By database and definition. */
   readonly #building = new Map<string, Building>();
   /** By database and definition: the latest state of an index that the thread has open. Most queries find nothing new to add. */
@@ -145,7 +148,7 @@ export class NodeIndexes implements Indexes {
         await this.#keep(database, await usedIn(database), { nowMs, unusedMsMax });
       }
       const numbers = databases.names().map((name) => databases.numberOf(name));
-      await this.#ask({ kind: 'keepDatabases', numbers });
+      await this.#ask(undefined, { kind: 'keepDatabases', numbers });
     } catch (error) {
       for (const name of due) this.#cleanups.add(name);
       if (!this.#isClosed) onDefect?.(error);
@@ -175,7 +178,7 @@ export class NodeIndexes implements Indexes {
     if (reclaims && used !== undefined) await this.cleanUp(database, used);
     const question = { kind: 'bytes', database: this.#identityOf(database).number, reclaims } as const;
     const hasNone = !this.#bytes.has(database) && used?.length === 0;
-    const bytes = hasNone ? 0 : await this.#again(() => this.#ask<number>(question));
+    const bytes = hasNone ? 0 : await this.#again(() => this.#ask<number>(database, question));
     this.#bytes.set(database, bytes);
     return bytes;
   }
@@ -185,7 +188,7 @@ export class NodeIndexes implements Indexes {
     definitions: readonly IndexDefinition[],
   ): Promise<readonly (IndexFigures | undefined)[]> {
     const identity = this.#identityOf(database);
-    return this.#again(() => this.#ask({ kind: 'describe', database: identity, definitions }));
+    return this.#again(() => this.#ask(database, { kind: 'describe', database: identity, definitions }));
   }
 
   async open(
@@ -227,24 +230,28 @@ export class NodeIndexes implements Indexes {
       rowCount: state.rowCount,
       sequence: `${state.at?.place ?? 0}-${database.incarnation}`,
       rows: (query) =>
-        this.#pages<string>(ask, async (index) => {
-          if ((query.skip ?? 0) >= skipCountedMin) await this.#reduced(index, undefined);
-          return this.#ask({ kind: 'rows', index, query });
+        this.#pages<string>({ database }, ask, async (index) => {
+          if ((query.skip ?? 0) >= skipCountedMin) await this.#reduced(database, index, undefined);
+          return this.#ask(database, { kind: 'rows', index, query });
         }),
       offset: (query) =>
         ask(async (index) => {
           for (;;) {
-            const offset = await this.#ask<number | undefined>({ kind: 'offset', index, query });
+            const offset = await this.#ask<number | undefined>(database, { kind: 'offset', index, query });
             if (offset !== undefined) return offset;
           }
         }),
       groups: (query, reduce, level) => {
         const timeMsMax = reduce.source.startsWith('_') ? undefined : this.#answerMsMax;
         const first = async (index: number) => {
-          await this.#reduced(index, reduce);
-          return this.#ask<Page<ReducedGroup>>({ kind: 'groups', index, query, reduce, level }, timeMsMax);
+          await this.#reduced(database, index, reduce);
+          return this.#ask<Page<ReducedGroup>>(
+            database,
+            { kind: 'groups', index, query, reduce, level },
+            timeMsMax,
+          );
         };
-        return this.#pages(ask, (index) => first(index).catch(tooSlowReduce), timeMsMax);
+        return this.#pages({ database, timeMsMax }, ask, (index) => first(index).catch(tooSlowReduce));
       },
     };
   }
@@ -300,7 +307,7 @@ export class NodeIndexes implements Indexes {
     this.#building.set(name, { task, done });
     const state = await done;
     this.#remember(name, state);
-    if (task.changesDone >= reducedAheadMin) this.#reduceAhead(state.index, reduce);
+    if (task.changesDone >= reducedAheadMin) this.#reduceAhead(database, state.index, reduce);
     return state;
   }
 
@@ -331,9 +338,12 @@ export class NodeIndexes implements Indexes {
     let changed = changedSince(database, state.overLimit);
     if (changed.length === 0) requireRunning(state);
     if (database.hasAll(state.at)) return state;
+    const { index } = state;
     const feed = database.indexFeed(state.at);
     const underWay: Promise<IndexState>[] = [];
-    const send = (taking: Promise<IndexState>) => {
+    const send = (take: () => Promise<IndexState>) => {
+      // A batch may need several turns, and the next one begins where it ends.
+      const taking = underWay.at(-1)?.then(take) ?? take();
       // A batch may fail while the next documents are read. The error is reported when the batch's turn comes.
       taking.catch(() => undefined);
       underWay.push(taking);
@@ -343,13 +353,14 @@ export class NodeIndexes implements Indexes {
     const hasRemains = state.at === undefined && state.rowCount > 0;
     // A feed that starts at the beginning names each document once.
     const areNew = feed.from === 0 && (feed.isAnew || state.at === undefined);
-    if (feed.isAnew || hasRemains) send(this.#ask({ kind: 'clear', index: state.index }));
+    if (feed.isAnew || hasRemains) send(() => this.#ask(database, { kind: 'clear', index }));
     let after = feed.from;
     const { bytesMax } = database;
     const size =
       bytesMax === undefined ? undefined : { database: this.#identityOf(database).number, bytesMax };
     for await (const { documents, through } of batchesOf(feed, definition)) {
-      send(this.#take(name, { index: state.index, documents, areNew, after, through, changed, size }));
+      const batch = { index, documents, areNew, after, through, changed, size };
+      send(() => this.#take(database, name, batch));
       changed = [];
       after = through.place;
       task.changesDone = after - feed.from;
@@ -361,6 +372,7 @@ export class NodeIndexes implements Indexes {
 
   /** Indexes a batch. A function that does not stop at its limit ends the thread; its document is left out from then on. */
   async #take(
+    database: Database,
     name: string,
     { documents, ...taken }: Omit<Extract<IndexQuestion, { kind: 'take' }>, 'isCareful' | 'kind'>,
   ): Promise<IndexState> {
@@ -371,7 +383,11 @@ export class NodeIndexes implements Indexes {
       ? documents.map((one) => (isBlamed(one) ? { ...one, isBlamed: true as const } : one))
       : documents;
     try {
-      return await this.#ask({ kind: 'take', ...taken, documents: judged, isCareful }, this.#answerMsMax);
+      let question: IndexQuestion = { kind: 'take', ...taken, documents: judged, isCareful };
+      for (; ; question = { kind: 'takeOn', index: taken.index }) {
+        const state = await this.#ask<IndexState | undefined>(database, question, this.#answerMsMax);
+        if (state !== undefined) return state;
+      }
     } catch (error) {
       if (isToBlame(error)) {
         const named = documents.filter(({ id }) => id === error.lastSign);
@@ -384,7 +400,7 @@ export class NodeIndexes implements Indexes {
 
   /** Starts the thread. If its start fails, it would fail again, so the error is final. */
   async #begin(): Promise<void> {
-    await this.#ask({ kind: 'begin' }).catch((error: unknown) => {
+    await this.#ask(undefined, { kind: 'begin' }).catch((error: unknown) => {
       throw isToBlame(error) ? toldFailure(error) : error;
     });
   }
@@ -393,7 +409,7 @@ export class NodeIndexes implements Indexes {
     // Loading the thread may take long on a slow machine, so that time does not count for the function's limit.
     if (!this.#thread.isRunning) await this.#begin();
     const question = { kind: 'open', database: this.#identityOf(database), definition } as const;
-    return this.#ask<IndexState>(question, this.#answerMsMax).catch((error: unknown) => {
+    return this.#ask<IndexState>(database, question, this.#answerMsMax).catch((error: unknown) => {
       if (!isToBlame(error)) throw error;
       throw failure('compilation_error', 'The function does not come to an end before it sees a document.');
     });
@@ -404,23 +420,23 @@ export class NodeIndexes implements Indexes {
   }
 
   /** Reduces in parts, so that other queries are answered in between. */
-  async #reduced(index: number, reduce: IndexReduce | undefined): Promise<void> {
+  async #reduced(database: Database, index: number, reduce: IndexReduce | undefined): Promise<void> {
     const timeMsMax = reduce === undefined || reduce.source.startsWith('_') ? undefined : this.#answerMsMax;
-    while (!(await this.#ask<boolean>({ kind: 'reduce', index, reduce }, timeMsMax)));
+    while (!(await this.#ask<boolean>(database, { kind: 'reduce', index, reduce }, timeMsMax)));
   }
 
   /** Reduces after a long update, so that the next query does not wait for it. Users' functions run only for their queries. */
-  #reduceAhead(index: number, reduce: IndexReduce | undefined): void {
+  #reduceAhead(database: Database, index: number, reduce: IndexReduce | undefined): void {
     const isBuiltIn = reduce?.source.startsWith('_') === true;
     // A query that needs these reductions computes what is missing, or gets the same error.
-    this.#reduced(index, isBuiltIn ? reduce : undefined).catch(() => undefined);
+    this.#reduced(database, index, isBuiltIn ? reduce : undefined).catch(() => undefined);
   }
 
   /** Only the first page is tried again: after it the client has a part of the answer, which a new thread cannot continue. */
   async *#pages<Item>(
+    { database, timeMsMax }: { readonly database: Database; readonly timeMsMax?: number | undefined },
     ask: (question: (index: number) => Promise<Page<Item>>) => Promise<Page<Item>>,
     first: (index: number) => Promise<Page<Item>>,
-    timeMsMax?: number,
   ): AsyncIterable<readonly Item[]> {
     let page: Page<Item> | undefined = await ask(first);
     let { cursor } = page;
@@ -430,14 +446,14 @@ export class NodeIndexes implements Indexes {
         if (cursor === undefined) return;
         // Frees the items that were sent before the next page arrives.
         page = undefined;
-        page = await this.#ask<Page<Item>>({ kind: 'next', cursor }, timeMsMax);
+        page = await this.#ask<Page<Item>>(database, { kind: 'next', cursor }, timeMsMax);
         ({ cursor } = page);
       }
     } catch (error) {
       cursor = undefined;
       throw toldFailure(error);
     } finally {
-      if (cursor !== undefined) await this.#ask({ kind: 'leave', cursor }).catch(() => undefined);
+      if (cursor !== undefined) await this.#ask(database, { kind: 'leave', cursor }).catch(() => undefined);
     }
   }
 
@@ -447,13 +463,21 @@ export class NodeIndexes implements Indexes {
     { nowMs, unusedMsMax }: { readonly nowMs: number; readonly unusedMsMax: number },
   ): Promise<void> {
     const identity = this.#identityOf(database);
-    await this.#again(() => this.#ask({ kind: 'keep', database: identity, definitions, nowMs, unusedMsMax }));
+    await this.#again(() =>
+      this.#ask(database, { kind: 'keep', database: identity, definitions, nowMs, unusedMsMax }),
+    );
   }
 
-  async #ask<Answer>(question: IndexQuestion, timeMsMax?: number): Promise<Answer> {
+  /** @param timeMsMax given for the questions that run a function or a selector of a user */
+  async #ask<Answer>(
+    database: Database | undefined,
+    question: IndexQuestion,
+    timeMsMax?: number,
+  ): Promise<Answer> {
     if (this.#isClosed) throw failure('service_unavailable', 'The node is stopping.');
     try {
-      return await this.#thread.ask<Answer>(question, timeMsMax);
+      const ask = () => this.#thread.ask<Answer>(question, timeMsMax);
+      return await this.#queue.run(database?.name ?? '', ask, { isShort: timeMsMax === undefined });
     } catch (error) {
       const isClosed = (error as ToldError).isClosed === true;
       if (isClosed || error instanceof ThreadEnded) this.#states.clear();

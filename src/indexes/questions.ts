@@ -71,7 +71,7 @@ export type IndexQuestion =
   | { readonly kind: 'begin' }
   /** Opens an index, or creates it. Answers {@link IndexState}. */
   | { readonly kind: 'open'; readonly database: IndexedDatabase; readonly definition: IndexDefinition }
-  /** Adds changes to an index. Answers {@link IndexState}. */
+  /** Adds changes to an index. Answers {@link IndexState}; undefined: the batch is not finished, go on with `takeOn`. */
   | {
       readonly kind: 'take';
       readonly index: number;
@@ -90,6 +90,7 @@ export type IndexQuestion =
     }
   /** Answers the bytes of all indexes of a database. */
   | { readonly kind: 'bytes'; readonly database: number; readonly reclaims: boolean }
+  | { readonly kind: 'takeOn'; readonly index: number }
   /** Empties an index. Answers {@link IndexState}. */
   | { readonly kind: 'clear'; readonly index: number }
   /** Computes some of the reductions that a query needs. Answers whether all of them are ready. */

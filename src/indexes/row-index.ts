@@ -349,9 +349,14 @@ export class RowIndex<Header> {
    * Refreshes stale stretches, and those that lack this reducer's reduction. Long ones are split, and empty ones removed. Like
    * {@link apply}, it allows one caller at a time.
    * @param rowsMax stops after about this many rows, and leaves the rest stale
+   * @param endsAt stops likewise after this moment of `performance.now()`
    * @returns whether all stretches are fresh
    */
-  async refresh(reducer: Reducer | undefined, rowsMax = Number.POSITIVE_INFINITY): Promise<boolean> {
+  async refresh(
+    reducer: Reducer | undefined,
+    rowsMax = Number.POSITIVE_INFINITY,
+    endsAt = Number.POSITIVE_INFINITY,
+  ): Promise<boolean> {
     const isFresh = ({ summary }: Stretch) =>
       summary !== undefined &&
       (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
@@ -360,9 +365,10 @@ export class RowIndex<Header> {
     const refreshed: Stretch[] = [];
     let rows = 0;
     let isComplete = true;
+    const isEnough = () => rows >= rowsMax || (rows > 0 && performance.now() > endsAt);
     for (let at = 0; at < this.#stretches.length; ) {
       const stretch = this.#stretches[at]!;
-      if (isFresh(stretch) || rows >= rowsMax) {
+      if (isFresh(stretch) || isEnough()) {
         isComplete &&= isFresh(stretch);
         refreshed.push(stretch);
         at += 1;
@@ -374,7 +380,7 @@ export class RowIndex<Header> {
       const to = this.#stretches[at]?.from ?? this.#end(kinds.row);
       for await (const { from, place, summary } of this.#summarised(run, to, reducer)) {
         const before = run[place]!;
-        if (rows >= rowsMax) {
+        if (isEnough()) {
           // A later call refreshes the rest, which may begin in the middle of a long stretch.
           const isBegun = from !== before.from;
           if (isBegun) batch.put(withKind(from, kinds.stretch), Buffer.alloc(0));

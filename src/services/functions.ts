@@ -11,8 +11,12 @@ export type FilterWish =
   | { readonly kind: 'view'; readonly design: string; readonly name: string };
 
 export interface DesignFunctions {
-  /** @param design the body @throws TercetError `compilation_error` for the first function that does not compile */
-  mustCompile(design: object): Promise<void>;
+  /**
+   * @param design the body
+   * @param tenant the one in whose turn the thread compiles
+   * @throws TercetError `compilation_error` for the first function that does not compile
+   */
+  mustCompile(design: object, tenant: string): Promise<void>;
   /**
    * Returns the present function. The feed keeps it, even when the design document changes later.
    * @param request the function's argument beside a document: CouchDB's `req`

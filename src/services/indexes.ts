@@ -47,6 +47,11 @@ export interface RowQuery {
   readonly limit?: number | undefined;
   /** Leaves out the rows up to this one, in the direction of reading. */
   readonly after?: { readonly key: unknown; readonly id: string } | undefined;
+  /**
+   * Puts a line before each row that names the document for `include_docs`: `{"id":…,"rev":…}`. The row's value may name it, and
+   * may be too large to parse on the main thread.
+   */
+  readonly namesDocuments?: boolean | undefined;
 }
 
 /** When an index takes in earlier writes: `true` before the query, `lazy` after it, `false` not at all. */
@@ -77,6 +82,8 @@ export interface OpenIndex {
 /** A group of rows in the form for clients. */
 export type ReducedGroup =
   | { readonly key: unknown; readonly value: unknown }
+  /** A long value. */
+  | { readonly key: unknown; readonly valueJson: string }
   | { readonly key: null; readonly error: string; readonly reason: string };
 
 /** The indexes of one design document of one database. Queries pass the same list for as long as the document stays the same. */

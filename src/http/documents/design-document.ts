@@ -40,7 +40,7 @@ export function requireDesign(
   requireMembers(body);
   const validation = member(body, 'validate_doc_update');
   const compiled = typeof validation === 'object' ? SharedSelector.compile(tenant, validation) : undefined;
-  return Promise.resolve(compiled).then(() => services.functions.mustCompile(body));
+  return Promise.resolve(compiled).then(() => services.functions.mustCompile(body, tenant));
 }
 
 function requireMembers(body: JsonObject): void {

@@ -157,18 +157,18 @@ async function offsetOf(index: OpenIndex, { ranges, skip }: ViewQuery): Promise<
 
 async function* pagesOf(
   index: OpenIndex,
-  { limit, ranges, skip }: ViewQuery,
+  { includeDocuments: namesDocuments, limit, ranges, skip }: ViewQuery,
 ): AsyncGenerator<readonly string[]> {
   const [only, ...others] = ranges;
   if (only !== undefined && others.length === 0) {
-    yield* index.rows({ ...only, skip, limit });
+    yield* index.rows({ ...only, skip, limit, namesDocuments });
     return;
   }
   let toSkip = skip;
   let left = limit;
   for (const range of ranges) {
     if (left === 0) return;
-    for await (const page of index.rows({ ...range, limit: toSkip + left })) {
+    for await (const page of index.rows({ ...range, limit: toSkip + left, namesDocuments })) {
       const rows = page.slice(toSkip, toSkip + left);
       toSkip = Math.max(0, toSkip - page.length);
       left -= rows.length;
@@ -219,18 +219,16 @@ async function writeWithDocuments(
 /** Adds the row's document, or the document that the row's value names. */
 async function writeWithDocument(
   { answer, database, exchange }: Writing,
-  row: string,
+  lines: string,
   { attachments, conflicts }: ViewQuery,
 ): Promise<void> {
   const turn = answer.turn();
   if (turn !== undefined) await turn;
-  const { id, value } = JSON.parse(row) as { readonly id: string; readonly value: unknown };
-  const named =
-    typeof value === 'object' && value !== null
-      ? (value as { readonly _id?: unknown; readonly _rev?: unknown })
-      : {};
-  const revision = typeof named._rev === 'string' ? parseRevision(named._rev) : undefined;
-  const outcome = database.read(typeof named._id === 'string' ? named._id : id, {
+  const end = lines.indexOf('\n');
+  const row = lines.slice(end + 1);
+  const { id, rev } = JSON.parse(lines.slice(0, end)) as { readonly id: string; readonly rev?: string };
+  const revision = rev === undefined ? undefined : parseRevision(rev);
+  const outcome = database.read(id, {
     conflicts,
     ...(revision && { revision }),
   });
@@ -256,7 +254,7 @@ async function* groupsOf(
         if (left === 0) return;
         if (toSkip > 0) toSkip -= 1;
         else {
-          yield 'error' in group ? group : { key: shownKey(group.key, level), value: group.value };
+          yield 'error' in group ? group : { ...group, key: shownKey(group.key, level) };
           left -= 1;
         }
       }
@@ -267,6 +265,12 @@ async function* groupsOf(
 function shownKey(key: unknown, level: number | undefined): unknown {
   if (level === 0) return null;
   return Array.isArray(key) && level !== undefined ? key.slice(0, level) : key;
+}
+
+function groupText(group: ReducedGroup): string {
+  return 'valueJson' in group
+    ? `{"key":${JSON.stringify(group.key)},"value":${group.valueJson}}`
+    : JSON.stringify(group);
 }
 
 async function writeGroups(
@@ -284,7 +288,7 @@ async function writeGroups(
   answer.text(`{${sequence === '' ? '' : `${sequence.slice(1)},`}"rows":[\n`);
   let separator = '';
   for (let group = first; group.done !== true; group = await groups.next()) {
-    answer.text(separator + JSON.stringify(group.value));
+    answer.text(separator + groupText(group.value));
     separator = ',\n';
     if (answer.isFull) await answer.flush();
   }
