@@ -63,7 +63,7 @@ export const limits = {
   selectorTimeMsMax: 5_000,
   /** The work of one user or database that waits for one thread. Each question counts as 4,000 bytes at least. */
   threadQueueBytesMax: 128_000_000,
-  /** Names in `fields` of a query. */
+  /** Names in `fields` or in `sort` of a query. */
   shownFieldsMax: 1_000,
   /** Fields of one index. */
   indexFieldsMax: 32,

@@ -26,7 +26,7 @@ describe.skipIf(probeMissing)('A selector that takes long', () => {
   });
   afterAll(() => harness.close());
 
-  const elements = { list: { $elemMatch: { $or: times(1_000, (at) => ({ $eq: 9_999 + at })) } } };
+  const elements = { list: { $elemMatch: { $or: times(500, (at) => ({ $eq: 9_999 + at })) } } };
   const fields = Object.fromEntries(times(3_000, (at) => [`f${at}`, { $gt: at }]));
   const patterns = { $or: times(500, (at) => ({ text: { $regex: `^\\p{L}\\p{Lu}{0,200}a|${at}` } })) };
   it.each([
@@ -43,7 +43,7 @@ describe.skipIf(probeMissing)('A selector that takes long', () => {
     [
       'a long $all',
       '/db/_find',
-      { selector: { list: { $all: times(5_000, (at) => 9_999 - at) } } },
+      { selector: { list: { $all: times(1_000, (at) => 9_999 - at) } } },
       '"long"',
     ],
     [
@@ -71,6 +71,13 @@ describe.skipIf(probeMissing)('A selector that takes long', () => {
     expect(await send('POST', '/db/_find', { selector })).toContain('selectorTimeMsMax');
     expect(await send('POST', '/db/_find', { selector: hardPattern })).toContain('"long"');
   }, 30_000);
+
+  it.each([
+    ['/db/_find', { sort: times(1_001, (at) => `f${at}`) }],
+    ['/db/_changes?filter=_selector', { fields: times(1_001, (at) => `f${at}`) }],
+  ])('is refused with too many names beside it: %s', async (path, names) => {
+    expect(await send('POST', path, { selector: {}, ...names })).toContain('shownFieldsMax');
+  });
 
   it('is refused if each of its conditions would copy a long name', async () => {
     const selector = { ['a'.repeat(50_000)]: { $or: times(1_000, (at) => at) } };

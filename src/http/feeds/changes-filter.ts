@@ -70,7 +70,8 @@ function idsFilter(ids: unknown): ChangesFilter {
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string')) {
     throw failure('bad_request', '`doc_ids` filter parameter is not a list of doc ids.');
   }
-  if (ids.length > limits.bulkDocumentsMax) throw failure('bad_request', '`doc_ids` has too many items.');
+  if (ids.length > limits.bulkDocumentsMax)
+    throw failure('bad_request', '`doc_ids` has too many items.', { limit: 'bulkDocumentsMax' });
   return { kind: 'ids', ids: new Set(ids) };
 }
 
@@ -93,6 +94,10 @@ export function shownFields(query: Query, body: JsonObject): readonly (readonly 
   if (query.get('filter') !== '_selector' || fields === undefined) return undefined;
   if (!Array.isArray(fields) || !fields.every((field) => typeof field === 'string')) {
     throw failure('bad_request', 'Selector error: fields must be JSON array');
+  }
+  if (fields.length > limits.shownFieldsMax) {
+    const reason = `Selector error: fields has more than ${limits.shownFieldsMax} names (shownFieldsMax)`;
+    throw failure('bad_request', reason, { limit: 'shownFieldsMax' });
   }
   return fields.length === 0 ? undefined : fields.map(parseFieldPath);
 }

@@ -100,7 +100,9 @@ function fieldsMember(body: JsonObject): readonly string[] | undefined {
     throw failure('invalid_fields', `Fields must be an array of strings, not: ${shown(fields)}`);
   }
   if (fields.length > limits.shownFieldsMax) {
-    throw failure('invalid_fields', `\`fields\` has more than ${limits.shownFieldsMax} names.`);
+    throw failure('invalid_fields', `\`fields\` has more than ${limits.shownFieldsMax} names.`, {
+      limit: 'shownFieldsMax',
+    });
   }
   for (const field of fields) parseFieldPath(field);
   return fields.length === 0 ? undefined : fields;

@@ -80,7 +80,12 @@ async function indexWish({ tenant }: Exchange, index: unknown): Promise<IndexWis
   requireKnown(index, ['fields', 'partial_filter_selector']);
   for (const field of spec.fields) parseFieldPath(field);
   const isUsable = spec.fields.length > 0 && spec.fields.length <= limits.indexFieldsMax;
-  if (!isUsable) throw failure('invalid_index', `An index has 1 to ${limits.indexFieldsMax} fields.`);
+  if (!isUsable)
+    throw failure(
+      'invalid_index',
+      `An index has 1 to ${limits.indexFieldsMax} fields.`,
+      spec.fields.length > 0 ? { limit: 'indexFieldsMax' } : undefined,
+    );
   if (new Set(spec.fields).size < spec.fields.length)
     throw failure('invalid_index', 'An index has each of its fields once.');
   const filter = member(index, 'partial_filter_selector') ?? {};
@@ -129,7 +134,8 @@ async function deleteDesigns(exchange: Exchange, database: Database): Promise<vo
   requireKnown(body, ['docids', 'w']);
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
     throw failure('bad_request', `\`docids\` must be a list of names, not ${shown(ids)}.`);
-  if (ids.length > limits.bulkDocumentsMax) throw failure('bad_request', '`docids` has too many items.');
+  if (ids.length > limits.bulkDocumentsMax)
+    throw failure('bad_request', '`docids` has too many items.', { limit: 'bulkDocumentsMax' });
   const success: object[] = [];
   const fail: object[] = [];
   for (const id of ids.map(designId)) {

@@ -1,5 +1,6 @@
 /** Reads members of a Mango request, and refuses wrong ones before any document is read. */
 
+import { limits } from '../../config.ts';
 import type { JsonObject } from '../../document/json-values.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { member } from '../input/json-guard.ts';
@@ -69,6 +70,10 @@ export interface SortSpec {
 export function sortSpec(value: unknown): SortSpec {
   if (!Array.isArray(value)) {
     throw failure('invalid_sort_json', `Sort must be an array of sort specs, not: ${shown(value)}`);
+  }
+  if (value.length > limits.shownFieldsMax) {
+    const reason = `Sort has more than ${limits.shownFieldsMax} fields (shownFieldsMax).`;
+    throw failure('invalid_sort_json', reason, { limit: 'shownFieldsMax' });
   }
   const specs = value.map(fieldAndDirection);
   const isDescending = specs[0]?.direction === 'desc';

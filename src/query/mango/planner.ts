@@ -209,13 +209,12 @@ export function missingIndexes({
   sort,
 }: Pick<Wanted, 'selector' | 'sort'>): readonly (readonly string[])[] {
   const constant = constantFields(selector).filter((field) => !sort.includes(field));
-  const ranged = fieldsOf(selector).filter(
-    (field) =>
-      !constant.includes(field) &&
-      requiresField(selector, field) &&
-      !isUnbounded(intervalsOf(selector, field, 'collated')),
-  );
-  const behind = sort.length > 0 ? sort : ranged.slice(0, 1);
+  const isRanged = ([field, parts]: readonly [string, readonly JsonObject[]]) =>
+    !constant.includes(field) &&
+    requiresField({ $and: parts }, field) &&
+    !isUnbounded(intervalsOf({ $and: parts }, field, 'collated'));
+  const ranged = [...partsByField(selector)].find(isRanged);
+  const behind = sort.length > 0 ? sort : ranged === undefined ? [] : [ranged[0]];
   const fields = [...new Set([...constant, ...behind])].filter((field) => field !== '_id');
   if (fields.length > 0) return [fields];
   const alternatives = conjunction(selector)
@@ -224,4 +223,17 @@ export function missingIndexes({
   if (alternatives?.kind !== 'any') return [];
   const each = alternatives.of.map((side) => missingIndexes({ selector: side, sort }));
   return each.some((found) => found.length === 0) ? [] : each.flat();
+}
+
+/** For each field the conditions that read it, so that a question about one field does not go through all others. */
+function partsByField(selector: JsonObject): ReadonlyMap<string, readonly JsonObject[]> {
+  const byField = new Map<string, JsonObject[]>();
+  for (const part of conjunction(selector)) {
+    for (const field of fieldsOf(part)) {
+      const parts = byField.get(field) ?? [];
+      parts.push(part);
+      byField.set(field, parts);
+    }
+  }
+  return byField;
 }
