@@ -45,6 +45,8 @@ export const limits = {
   /** A sender must deliver its whole body within this time, unless it keeps a minimal pace (attachments). */
   requestTimeMsMax: 300_000,
   bulkDocumentsMax: 100_000,
+  /** The approximate size of one key, and of all other parameters together, in the body of a list or a view. */
+  parameterBytesMax: 500_000,
   /** The leader checks a transaction without a pause, and logs its bodies as one entry. */
   transactionReadsMax: 10_000,
   transactionWritesMax: 1_000,

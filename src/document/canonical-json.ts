@@ -49,9 +49,9 @@ const partLength = 65_536;
 /** Names that are sorted at once. */
 const sortedAtOnce = 4_096;
 
-/** Whether the canonical text of a value should be made in parts. */
-export function isLong(value: unknown): boolean {
-  return lengthLeft(value, partLength) < 0;
+/** Whether the canonical text of a value should be made in parts, or is longer than about `length`. */
+export function isLong(value: unknown, length = partLength): boolean {
+  return lengthLeft(value, length) < 0;
 }
 
 /**

@@ -83,6 +83,14 @@ describe('with the right', () => {
     expect(answers).toContainEqual(expect.stringMatching(/^201/));
   }, 60_000);
 
+  test('a list takes 100,000 keys, and refuses one key of a million values', async () => {
+    const keys = Array.from({ length: 100_000 }, (_, number) => `key ${number}`);
+    const last = await send('POST', '/open/_all_docs?skip=99999', JSON.stringify({ keys }));
+    expect(last).toMatch(/^200 .*"key 99999"/s);
+    const refusal = await send('POST', '/open/_all_docs', `{"keys":[${empties(1_000_000)}]}`);
+    expect(refusal.slice(0, 200)).toMatch(/^413 .*parameterBytesMax/);
+  }, 60_000);
+
   // skip: the processor time of a thread is read from /proc.
   test.skipIf(probeMissing)(
     'a document of a million values is written in slices',

@@ -101,6 +101,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'http/input': ['runtime', 'document', 'replication', 'leaderless/core', 'database', 'services', 'query'],
   'http/memory': ['runtime'],
   'http/exchange': [
+    'document',
     'replication',
     'runtime',
     'store',

@@ -25,6 +25,7 @@ import { asObject } from '../input/json-guard.ts';
 import { flagUnlessFalse } from '../input/query.ts';
 import { documentHooks, requireDocumentWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
+import { longBody } from './long-documents.ts';
 
 /** A parsed document with its final id. */
 export interface IncomingDocument {
@@ -84,7 +85,8 @@ export async function admit(
     ...(parsed.revision === undefined ? {} : { _rev: parsed.revision }),
     ...(parsed.deleted ? { _deleted: true } : {}),
   };
-  return { id, parsed: parseIncoming(exchange, await hooks.beforeEdit(edit, exchange.principal)) };
+  const edited = await hooks.beforeEdit(edit, exchange.principal);
+  return { id, parsed: parseIncoming(exchange, edited, await longBody(exchange, edited)) };
 }
 
 const halfCharacter = /(?:^|[^\\])(?:\\\\)*(\\ud[89a-f][0-9a-f]{2})/;

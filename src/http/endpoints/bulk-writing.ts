@@ -2,7 +2,7 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import type { AttachmentEdit, DocumentEdit, EditOutcome } from '../../database/model.ts';
+import type { AttachmentEdit, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
@@ -30,7 +30,7 @@ import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType, tooManyDocuments } from '../exchange/body.ts';
 import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { errorRow, sendJson } from '../exchange/respond.ts';
+import { errorRow, sendBytes, sendJson } from '../exchange/respond.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { requireReplicatedWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
@@ -99,11 +99,13 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
       countRefusal(exchange.shared.counters, result.error.limit);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents) : undefined;
-  sendJson(
-    exchange,
-    201,
-    results.map((result) => resultRow(result, named?.get(result.id))),
-  );
+  const shown: string[] = [];
+  for (const result of results) {
+    shown.push(JSON.stringify(resultRow(result, named?.get(result.id))));
+    const turn = yieldIfDue(exchange.tenant);
+    if (turn !== undefined) await turn;
+  }
+  sendBytes(exchange, 201, 'application/json', Buffer.from(`[${shown.join(',')}]\n`));
 }
 
 /** The answer that CouchDB gives to `all_or_nothing`: nothing was written. */
@@ -155,7 +157,7 @@ function parseRow(exchange: Exchange, { value, madeBody }: Arrived, place: numbe
   const object = asObject(value, 'Document must be a JSON object');
   const id = member(object, '_id');
   if (typeof id === 'string' && id.startsWith('_local/'))
-    return { kind: 'local', write: parseLocal(exchange, object) };
+    return { kind: 'local', write: parseLocal(exchange, object, madeBody) };
   const parsed = parseIncoming(exchange, object, madeBody);
   const named = parsed.id ?? idempotencyKeyOf(exchange, place) ?? ascendingId();
   return { kind: 'document', incoming: { id: named, parsed }, value: object };
@@ -253,11 +255,13 @@ async function insert(
   device: SendingDevice | undefined,
 ): Promise<RowResult[]> {
   const failed: RowResult[] = [];
-  const revisions = prepared.flatMap((row) => {
-    if (row.kind === 'ready') return [replicatedRevision(exchange, row.incoming, row.attachments)];
-    if (row.result.kind === 'failed') failed.push(row.result);
-    return [];
-  });
+  const revisions: ReplicatedRevision[] = [];
+  for (const row of prepared) {
+    if (row.kind === 'ready') revisions.push(replicatedRevision(exchange, row.incoming, row.attachments));
+    else if (row.result.kind === 'failed') failed.push(row.result);
+    const turn = yieldIfDue(exchange.tenant);
+    if (turn !== undefined) await turn;
+  }
   if (revisions.length === 0) return failed;
   const inserting =
     device === undefined

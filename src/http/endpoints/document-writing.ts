@@ -76,7 +76,8 @@ async function admitPut(
 ): Promise<AdmittedWrite> {
   // The id in the path wins over an `_id` in the body.
   const isNamedOtherwise = Object.hasOwn(object, '_id') && object._id !== id;
-  const value = isNamedOtherwise ? { ...object, _id: id } : object;
+  // The object belongs to this request, and a copy of a million members would take a second.
+  const value = isNamedOtherwise ? Object.assign(object, { _id: id }) : object;
   const making = longBody(exchange, value);
   const madeBody = making && (await making);
   return await admitWrite(exchange, database, parseNamed(exchange, id, { value, madeBody }), value);
@@ -105,7 +106,11 @@ export async function postDocument(exchange: Exchange, database: Database): Prom
 async function create(exchange: Exchange, database: Database, value: JsonObject): Promise<void> {
   const named = Object.hasOwn(value, '_id') ? value._id : undefined;
   if (typeof named === 'string' && named.startsWith('_local/')) {
-    const rev = await applyLocal(exchange, database, parseLocal(exchange, value));
+    const rev = await applyLocal(
+      exchange,
+      database,
+      parseLocal(exchange, value, await longBody(exchange, value)),
+    );
     sendJson(exchange, 201, { ok: true, id: named, rev });
     return;
   }

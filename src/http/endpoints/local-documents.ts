@@ -7,9 +7,11 @@
 
 import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
+import { namesInOrder } from '../../document/json-reader.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { parseIncoming } from '../documents/document-input.ts';
+import { longBody } from '../documents/long-documents.ts';
 import { readJson } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -64,7 +66,7 @@ export async function putLocalDocument(
 ): Promise<void> {
   requireLocalDocuments(exchange, database);
   const object = asObject(await readJson(exchange), 'Document must be a JSON object');
-  const write = parseLocal(exchange, { ...object, _id: id });
+  const write = parseLocal(exchange, object, await longBody(exchange, object), id);
   const named = namedRevision(exchange) ?? write.named;
   const revision = await applyLocal(exchange, database, { ...write, named });
   sendJson(exchange, 201, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
@@ -82,12 +84,24 @@ export async function deleteLocalDocument(
 }
 
 /** @throws TercetError `bad_request`, `illegal_docid`, `doc_validation` */
-export function parseLocal(exchange: Exchange, object: JsonObject): LocalWrite {
+export function parseLocal(
+  exchange: Exchange,
+  object: JsonObject,
+  madeBody?: Uint8Array,
+  id = member(object, '_id'),
+): LocalWrite {
   const named = localRevision(member(object, '_rev'));
   // A local revision does not belong to a revision graph, so the parser of documents must not see it.
-  const { _rev, _revisions, _attachments, ...rest } = object;
-  const parsed = parseIncoming(exchange, rest);
+  const { _rev, _revisions, _attachments, ...rest } =
+    madeBody === undefined ? object : specialMembers(object);
+  const parsed = parseIncoming(exchange, { ...rest, _id: id }, madeBody);
   return { id: parsed.id as string, named, deleted: parsed.deleted, body: parsed.body };
+}
+
+/** A long document may have a million other members, and copying them takes a second. */
+function specialMembers(object: JsonObject): JsonObject {
+  const names = namesInOrder(object).filter((name) => name.startsWith('_'));
+  return Object.fromEntries(names.map((name) => [name, object[name]]));
 }
 
 /** Gives the new revision. @throws TercetError `not_found`, `unauthorized`, `forbidden` */

@@ -4,6 +4,7 @@ import type { Database } from '../../database/database.ts';
 import { requireDeviceUser } from '../devices/device-user.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
 import { documentEdit, parseIncoming } from '../documents/document-input.ts';
+import { longBody } from '../documents/long-documents.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
@@ -13,7 +14,7 @@ import { requireDocumentWrite } from '../request/gate.ts';
 export async function mayWrite(exchange: Exchange, database: Database): Promise<void> {
   const body = await readJsonObject(exchange);
   requireDeviceUser(exchange, body);
-  const parsed = parseIncoming(exchange, member(body, 'doc'));
+  const parsed = parseIncoming(exchange, member(body, 'doc'), await longBody(exchange, member(body, 'doc')));
   const id = parsed.id ?? ascendingId();
   requireDocumentWrite(exchange, database, id);
   const read = database.read(id);

@@ -3,38 +3,48 @@
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { RevisionDifference } from '../../database/model.ts';
+import { namesInOrder } from '../../document/json-reader.ts';
+import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
+import { sendBytes } from '../exchange/respond.ts';
 import { revisionLists } from './settings.ts';
 
 export async function revisionsDifference(exchange: Exchange, database: Database): Promise<void> {
-  const differences = await difference(exchange, database);
-  const rows = [...differences].map(([id, { missing, possibleAncestors }]) => [
-    id,
+  const members = await differences(exchange, database, ({ missing, possibleAncestors }) =>
     possibleAncestors.length === 0 ? { missing } : { missing, possible_ancestors: possibleAncestors },
-  ]);
-  sendJson(exchange, 200, Object.fromEntries(rows));
+  );
+  sendBytes(exchange, 200, 'application/json', Buffer.from(`{${members}}\n`));
 }
 
 export async function missingRevisions(exchange: Exchange, database: Database): Promise<void> {
-  const differences = await difference(exchange, database);
-  const rows = [...differences].map(([id, { missing }]) => [id, missing]);
-  sendJson(exchange, 200, { missing_revs: Object.fromEntries(rows) });
+  const members = await differences(exchange, database, ({ missing }) => missing);
+  sendBytes(exchange, 200, 'application/json', Buffer.from(`{"missing_revs":{${members}}}\n`));
 }
 
-async function difference(
+/** The members of the answer as text, written one by one: an object with 100,000 members takes long to build and to write. */
+async function differences(
   exchange: Exchange,
   database: Database,
-): Promise<ReadonlyMap<string, RevisionDifference>> {
-  const wanted = revisionLists(await readJsonObject(exchange), limits.comparedRevisionsMax);
-  const differences = new Map<string, RevisionDifference>();
-  for (const [id, revisions] of wanted) {
-    const found = database.revisionsDifference(new Map([[id, revisions]]), { waysBack: true }).get(id);
-    if (found !== undefined) differences.set(id, found);
+  shown: (difference: RevisionDifference) => unknown,
+): Promise<string> {
+  const body = await readJsonObject(exchange);
+  const { comparedRevisionsMax } = limits;
+  const members: string[] = [];
+  let count = 0;
+  for (const id of namesInOrder(body)) {
+    const revisions = body[id];
+    count += 1 + (Array.isArray(revisions) ? revisions.length : 0);
+    if (count > comparedRevisionsMax) {
+      const reason = `The request names more than ${comparedRevisionsMax} revisions.`;
+      throw failure('too_large', reason, { limit: 'comparedRevisionsMax' });
+    }
+    const wanted = revisionLists({ [id]: revisions }, comparedRevisionsMax);
+    const found = database.revisionsDifference(wanted, { waysBack: true }).get(id);
+    if (found !== undefined) members.push(`${JSON.stringify(id)}:${JSON.stringify(shown(found))}`);
     const turn = yieldIfDue(exchange.tenant);
     if (turn !== undefined) await turn;
   }
-  return differences;
+  return members.join(',');
 }

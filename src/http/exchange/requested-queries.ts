@@ -1,8 +1,14 @@
 /** The parameters of a list, from the URL and, for a POST, from its body. */
 
+import { limits } from '../../config.ts';
+import { isLong } from '../../document/canonical-json.ts';
+import { withPlainNumbers } from '../../document/exact-number.ts';
+import { namesInOrder } from '../../document/json-reader.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
+import type { JsonObject } from '../../services/services.ts';
 import { asObject, member } from '../input/json-guard.ts';
-import { type Query, queryOfBody, queryWith } from '../input/query.ts';
+import { type Query, queryOfBody, queryWith, queryWithKeys } from '../input/query.ts';
 import { hasBody, readJsonObject } from './body.ts';
 import type { Exchange } from './exchange.ts';
 
@@ -18,7 +24,9 @@ export async function requestedQuery(exchange: Exchange, of: 'view' | 'list'): P
   if (exchange.method !== 'POST' || !hasBody(exchange.request)) return exchange.query;
   const body = await readJsonObject(exchange);
   if (!Array.isArray(member(body, 'keys') ?? [])) throw failure('bad_request', keysRefusals[of]);
-  return queryWith(queryOfBody(body), exchange.query);
+  const { keys, query } = await parametersOf(exchange, body);
+  const joined = queryWith(query, exchange.query);
+  return keys === undefined || exchange.query.has('keys') ? joined : queryWithKeys(joined, keys);
 }
 
 /** For `…/queries`: each entry of the body's `queries` names its differences from the URL's parameters. */
@@ -27,7 +35,39 @@ export async function requestedQueries(exchange: Exchange): Promise<readonly Que
   if (queries === undefined) throw failure('bad_request', 'POST body must include `queries` parameter.');
   if (!Array.isArray(queries)) throw failure('bad_request', '`queries` member must be an array.');
   if (queries.length > queriesMax) throw failure('bad_request', '`queries` has too many items.');
-  return queries.map((item) =>
-    queryWith(exchange.query, queryOfBody(asObject(item, 'Each query must be a JSON object.'))),
-  );
+  const requested: Query[] = [];
+  for (const item of queries) {
+    const { keys, query } = await parametersOf(exchange, asObject(item, 'Each query must be a JSON object.'));
+    const joined = queryWith(exchange.query, query);
+    requested.push(keys === undefined ? joined : queryWithKeys(joined, keys));
+    await yieldIfDue(exchange.tenant);
+  }
+  return requested;
+}
+
+/** Takes a list of keys apart from the other parameters, because only that list may be long. */
+async function parametersOf(
+  { tenant }: Exchange,
+  body: JsonObject,
+): Promise<{ readonly query: Query; readonly keys?: readonly unknown[] }> {
+  const sent = member(body, 'keys');
+  if (!Array.isArray(sent)) return { query: queryOfBody(short(body)) };
+  // The names are checked first, because copying very many members takes long.
+  short(namesInOrder(body));
+  const query = queryOfBody(short({ ...body, keys: null }));
+  const keys: unknown[] = [];
+  // One key beyond the limit is enough for the list to refuse them.
+  for (const key of sent.slice(0, limits.bulkDocumentsMax + 1)) {
+    keys.push(withPlainNumbers(short(key)));
+    const turn = yieldIfDue(tenant);
+    if (turn !== undefined) await turn;
+  }
+  return { query, keys };
+}
+
+/** @throws TercetError `too_large` */
+function short<Value>(value: Value): Value {
+  if (!isLong(value, limits.parameterBytesMax)) return value;
+  const reason = `A key or the other parameters have more than ${limits.parameterBytesMax} bytes (parameterBytesMax).`;
+  throw failure('too_large', reason, { limit: 'parameterBytesMax' });
 }

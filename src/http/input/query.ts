@@ -99,8 +99,18 @@ export function count(query: Query, name: string): number | undefined {
   return number;
 }
 
+const parsedKeys = new WeakMap<Query, readonly unknown[]>();
+
+/** Adds `keys` that are parsed already: writing 100,000 of them as text and reading them again would hold up the node. */
+export function queryWithKeys(query: Query, keys: readonly unknown[]): Query {
+  const withKeys = new Map([...query, ['keys', '']]);
+  parsedKeys.set(withKeys, keys);
+  return withKeys;
+}
+
 /** A parameter whose value is JSON; undefined when it is absent. */
 export function json(query: Query, name: string): unknown {
+  if (name === 'keys' && parsedKeys.has(query)) return parsedKeys.get(query);
   const text = query.get(name);
   if (text === undefined) return undefined;
   try {
