@@ -40,6 +40,8 @@ export const limits = {
   attachmentNameBytesMax: 1_024,
   jsonDepthMax: 256,
   connectionsMax: 10_000,
+  /** For one address or user. An address may be that of a proxy, with a whole class behind it. */
+  passwordsWaitingMax: 200,
   headerBytesMax: 32_768,
   headerTimeMsMax: 10_000,
   /** A sender must deliver its whole body within this time, unless it keeps a minimal pace (attachments). */

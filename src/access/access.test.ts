@@ -168,7 +168,7 @@ describe('guessing', () => {
     await login(basic('anna', 'right'));
     // The remembered login is forgotten after this time, so the password is checked again.
     clock.advance(300_000);
-    const flood = Array.from({ length: 160 }, (_, index) => login(basic(`nobody ${index}`, 'x')));
+    const flood = Array.from({ length: 320 }, (_, index) => login(basic(`nobody ${index}`, 'x')));
     const outcomes = Promise.allSettled(flood);
     const [anna, elsewhere] = await Promise.all([
       login(basic('anna', 'right')),
@@ -178,17 +178,17 @@ describe('guessing', () => {
     const refused = (await outcomes).filter(
       (each) => each.status === 'rejected' && each.reason.code === 'too_many_requests',
     );
-    expect(refused).toHaveLength(160 - 42);
+    expect(refused).toHaveLength(320 - 202);
     expect((refused[0] as PromiseRejectedResult).reason.retryAfterSeconds).toBeGreaterThan(0);
   });
 
   test('a login that is refused because too many wait does not count as a wrong guess', async () => {
     const { login } = await openAccess();
     for (let round = 0; round < 7; round += 1) {
-      const flood = Array.from({ length: 42 }, (_, index) => login(basic(`nobody ${round} ${index}`, 'x')));
+      const flood = Array.from({ length: 202 }, (_, index) => login(basic(`nobody ${round} ${index}`, 'x')));
       const outcomes = Promise.allSettled(flood);
       await expect(login(basic('root', 'toor'))).rejects.toMatchObject({
-        reason: 'Too many logins at once; wait a moment and try again.',
+        reason: 'Too many logins at once (passwordsWaitingMax); wait a moment and try again.',
       });
       await outcomes;
     }
@@ -203,6 +203,43 @@ describe('guessing', () => {
     expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root' });
     expect(await login(cookieOf(setCookie))).toMatchObject({ name: 'root' });
   });
+
+  test('a class of 100 signs in at once from one address', async () => {
+    const { login, setUser } = await openAccess();
+    const names = Array.from({ length: 100 }, (_, index) => `pupil ${index}`);
+    for (const name of names) await setUser(name, name);
+    const all = await Promise.all(names.map((name) => login(basic(name, name))));
+    expect(all.map(({ name }) => name)).toEqual(names);
+  });
+
+  test.each(['sign-ups', 'new passwords of one user'])(
+    'a first login does not wait behind 100 %s',
+    async (kind) => {
+      const { access, login, setUser } = await openAccess();
+      await setUser('mallory', 'x');
+      const mallory = await login(basic('mallory', 'x'));
+      const user = (name: string) => ({
+        _id: `org.couchdb.user:${name}`,
+        name,
+        type: 'user',
+        roles: [],
+        password: 'y',
+      });
+      let hashed = 0;
+      const flood = Array.from({ length: 100 }, async (_, index) => {
+        if (kind === 'sign-ups') await access.signUp(user(`new ${index}`), nothing.remoteAddress);
+        else await access.documentHooks?.('_users')?.beforeEdit(user('mallory'), mallory);
+        hashed += 1;
+      });
+      // By now all of them wait for their hash.
+      await Promise.race(flood);
+      const before = hashed;
+      await login(basic('root', 'toor'));
+      // The second thread goes on meanwhile, and hashes in these tests take next to no time.
+      expect(hashed - before).toBeLessThan(90);
+      await Promise.all(flood);
+    },
+  );
 
   test('one right login sent many times at once counts as one', async () => {
     const { login } = await openAccess();

@@ -8,6 +8,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { limits } from '../config.ts';
 import { failure } from '../errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Access, Credentials, Principal } from '../services/services.ts';
@@ -45,9 +46,6 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
 
 /** Half of libuv's threads, so that the store always finds a free one. */
 const hashesRunningMax = 2;
-const hashesWaitingMax = 100;
-/** Higher than one person needs: an address may be that of a proxy with many people behind it. */
-const hashesWaitingPerAddressMax = 40;
 
 const anonymous: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
 const adminParty: Principal = {
@@ -64,8 +62,8 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   const hashIterations = context.hashIterations ?? iterationsDefault;
   const slowWork = boundedSlowWork({
     runningMax: hashesRunningMax,
-    waitingMax: hashesWaitingMax,
-    waitingPerAddressMax: hashesWaitingPerAddressMax,
+    waitingMax: 2 * limits.passwordsWaitingMax,
+    waitingPerAskerMax: limits.passwordsWaitingMax,
   });
   const hash = (password: string) => hashPassword(password, hashIterations);
   const admins = await openAdmins({ ...context, hash });
@@ -103,7 +101,8 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       return stored && JSON.parse(Buffer.from(stored.body).toString());
     },
     // Only users who have signed in reach these hooks.
-    hash: (password) => slowWork.run({ kind: 'familiar' }, () => hash(password)),
+    hash: (password, by) =>
+      slowWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
   });
   const byCookie = (credentials: Credentials) => accountOfCookie(credentials, cookies, accounts.find, clock);
   const client = (credentials: Credentials, session: { readonly account: Account } | undefined) => {
@@ -132,7 +131,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       const ofStranger = userDocumentHooks({
         beforeCreation: context.beforeCreation,
         current: () => undefined,
-        hash: (password) => slowWork.run({ kind: 'stranger', address }, () => hash(password)),
+        hash: (password) => slowWork.run({ kind: 'new_password', who: address }, () => hash(password)),
       });
       // The rules for a user's own document apply: it gets no roles, and no hash of the client's choice.
       return ofStranger.beforeEdit(document, { ...anonymous, name });

@@ -9,6 +9,7 @@
  * guesses made at the same moment would all be free. Memory is bounded: the entry with the oldest attempt goes first.
  */
 
+import { createHash } from 'node:crypto';
 import type { Clock } from '../runtime/ports.ts';
 
 const freeFailures = 5;
@@ -34,7 +35,9 @@ export interface Lockout {
 
 export function openLockout(clock: Clock): Lockout {
   const entries = new Map<string, Entry>();
-  const keyOf = (name: string, address: string) => `${address} ${name}`;
+  // A guessed name may be as long as a header, so only its digest is kept.
+  const keyOf = (name: string, address: string) =>
+    createHash('sha256').update(`${address} ${name}`).digest('base64');
   const current = (key: string) => {
     const entry = entries.get(key);
     return entry !== undefined && clock.monotonic() - entry.lastAt < forgetAfterMs ? entry : undefined;

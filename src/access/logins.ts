@@ -3,8 +3,8 @@
  *
  * Checking a password is slow on purpose, and Basic auth repeats the password with every request. Five measures keep that
  * from becoming a weapon against the node: it remembers right passwords, checks equal ones that arrive together once,
- * checks few at a time, lets users go first who signed in from the same address before, and delays the next attempt after
- * wrong ones.
+ * checks few at a time, keeps a line for users who signed in from the same address before, and delays the next attempt
+ * after wrong ones.
  */
 
 import { createHmac, randomBytes } from 'node:crypto';
@@ -44,7 +44,9 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
     const waitMs = lockout.remainingMs(name, address);
     if (waitMs > 0) throw lockedOut(waitMs);
     lockout.begin(name, address);
-    const asker: Asker = places.has(name, address) ? { kind: 'familiar' } : { kind: 'stranger', address };
+    const asker: Asker = places.has(name, address)
+      ? { kind: 'familiar', who: name }
+      : { kind: 'stranger', who: address };
     const isRight = await verify(asker, password, account?.hash ?? nobodysHash).catch((error: unknown) => {
       // The password was never checked, so this was no wrong guess.
       lockout.withdraw(name, address);

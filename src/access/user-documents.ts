@@ -20,7 +20,7 @@ export const userIdPrefix = 'org.couchdb.user:';
 export interface UserDocumentsContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
   readonly current: (id: string) => JsonObject | undefined;
-  readonly hash: (password: string) => Promise<PasswordHash>;
+  readonly hash: (password: string, by: Principal) => Promise<PasswordHash>;
   /** Whether the `_security` of `_users` names this user as an admin. */
   readonly isNamedAdmin?: ((principal: Principal) => boolean) | undefined;
   /** Runs before a client creates a user, and may refuse that. */
@@ -111,7 +111,7 @@ async function withHash(
     if (Buffer.byteLength(password) > passwordBytesMax) {
       throw failure('bad_request', `A password has at most ${passwordBytesMax} bytes.`);
     }
-    return { ...bare, ...hashToMembers(await hash(password)) };
+    return { ...bare, ...hashToMembers(await hash(password, principal)) };
   }
   // An admin may write a hash, for example when moving users from CouchDB or restoring a backup. Other users may not,
   // because the hash decides how costly a login is. The hash members stay as they came: other nodes may know the

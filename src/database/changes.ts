@@ -17,6 +17,7 @@ import {
   parsePosition,
   resumeFrom,
 } from '../replication/position.ts';
+import { yieldIfDue } from '../runtime/time-slices.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import { keyKinds, numberOf } from '../store/keys.ts';
 import type { Entry, KeyRange } from '../store/store.ts';
@@ -89,6 +90,8 @@ export async function* changes(
     yield* reader.catchUp();
     if (reader.finished || isLastLook || query.live !== true || query.descending === true) return;
     if (context.position().place === reader.place) await context.nextCommit(patience);
+    // One commit may wake thousands of feeds.
+    if (query.tenant !== undefined) await yieldIfDue(query.tenant);
   }
 }
 
@@ -171,12 +174,14 @@ class FeedReader {
 
   /** The rows of some entries, in batches of bounded size, because a slow reader holds one batch in memory. */
   async *#batchesOf(entries: readonly Entry[]): AsyncIterable<ChangeRow[]> {
-    const { filter } = this.#query;
+    const { filter, tenant } = this.#query;
     let rows: ChangeRow[] = [];
     let bytes = 0;
     let examined = 0;
     for (const { key, value } of entries) {
       const place = numberOf(key);
+      const pause = tenant === undefined ? undefined : yieldIfDue(tenant);
+      if (pause !== undefined) await pause;
       examined += 1;
       if (filter?.kind === 'matcher' && examined % matchedPerTurn === 0) await setImmediate();
       const record = decodeChange(value);

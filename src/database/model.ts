@@ -5,6 +5,7 @@ import type { Revision } from '../document/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import type { TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import type { TextStates } from './text-states.ts';
 
 /** One stored revision of a document. */
@@ -242,6 +243,8 @@ export interface ChangesQuery {
    * given.
    */
   readonly patience?: AbortSignal;
+  /** Whose time slices the reading takes, where many may read at once. */
+  readonly tenant?: Tenant;
 }
 
 export type ChangesFilter =

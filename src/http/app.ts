@@ -8,13 +8,15 @@
  */
 
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import { type AddressInfo, Socket } from 'node:net';
 import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors.ts';
+import { expectConnections } from '../runtime/time-slices.ts';
 import type { AcceptPeer, Services } from '../services/services.ts';
 import { createBodyWatch } from './exchange/body.ts';
+import { ConnectionShares, tooManyConnections } from './exchange/connection-shares.ts';
 import { Connections } from './exchange/connections.ts';
-import { countRequest, createCounters } from './exchange/counters.ts';
+import { countRefusal, countRequest, createCounters } from './exchange/counters.ts';
 import { DatabaseUpdates } from './exchange/database-updates.ts';
 import { Exchange, type ExchangeWays, type Shared } from './exchange/exchange.ts';
 import { createForwarder } from './exchange/forwarder.ts';
@@ -27,7 +29,7 @@ import { Compressors } from './memory/compressors.ts';
 import { refuseForeignPage } from './request/browser-guard.ts';
 import { dispatch } from './request/router.ts';
 import { routes } from './routes.ts';
-import { answerParserError, endWith, isLate, onceArrivedIsRead } from './server/client-errors.ts';
+import { answerParserError, cutWith, endWith, isLate, onceArrivedIsRead } from './server/client-errors.ts';
 import { forwardingBytes, refuseLongHead } from './server/head-size.ts';
 import { TlsServer } from './server/tls-server.ts';
 import { attachUpgrades, connectionEvent } from './server/upgrades.ts';
@@ -60,10 +62,13 @@ export function createApp(services: Services): App {
   // Values live on the heap, and a process whose heap is full ends.
   const parsedBytesMax = Math.min(limits.parsedMemoryBytesMax, getHeapStatistics().heap_size_limit / 2);
   const parsedMemory = new BodyMemory(parsedBytesMax, 'parsedMemoryBytesMax');
+  const counters = createCounters();
   const answers = new AnswerMemory({
     // The largest document always has room, whatever the limit.
     bytesMax: Math.max(heldShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
     timeMsMax: limits.answerTimeMsMax,
+    tenantOf: (socket) => shares.tenantOf(socket),
+    onRefusal: (limit) => countRefusal(counters, limit),
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
   const updates = new DatabaseUpdates(services.databases);
@@ -71,10 +76,24 @@ export function createApp(services: Services): App {
   // Requests that a client sends ahead, before it has its earlier answers, count as memory too.
   const open: OpenRequests = new OpenRequests((socket, requests) => answers.holdRequests(socket, requests));
   const connections = new Connections(open);
+  const feeds: Shared['feeds'] = new Map();
+  const shares: ConnectionShares = new ConnectionShares({
+    connectionsMax: limits.connectionsMax,
+    open,
+    feeds,
+    shed: (socket, isSilent) => {
+      countRefusal(counters, 'connectionsMax');
+      // Before its handshake a client of TLS could not read an answer.
+      if (isSilent && (!(server instanceof TlsServer) || 'encrypted' in socket))
+        cutWith(socket, tooManyConnections());
+      else socket.destroy();
+    },
+  });
   const shared: Shared = {
     connections,
+    shares,
     services,
-    counters: createCounters(),
+    counters,
     updates,
     grants: new Grants(services),
     bodies,
@@ -83,7 +102,7 @@ export function createApp(services: Services): App {
     answers,
     forwarder,
     compressors: new Compressors(),
-    feeds: new Map(),
+    feeds,
     toldOfPages: new Set(),
     endWithClient: new WeakSet(),
   };
@@ -100,7 +119,8 @@ export function createApp(services: Services): App {
   };
   const { tls } = services;
   const server = tls?.shown === undefined ? createServer(settings) : new TlsServer(settings, tls);
-  server.maxConnections = limits.connectionsMax;
+  server.maxConnections = shares.ceiling;
+  server.on('drop', () => countRefusal(counters, 'connectionsMax'));
   server.maxRequestsPerSocket = 0;
   attach(server, shared, open);
   return {
@@ -129,12 +149,21 @@ export function createApp(services: Services): App {
 function attach(server: Server, shared: Shared, open: OpenRequests): void {
   // A client may close its half after its last request, and still wait for the answer. Node's types lack this option.
   Object.assign(server, { httpAllowHalfOpen: true });
-  if (server instanceof TlsServer)
-    server.on('connection', (socket: Socket) => shared.connections.add(socket));
+  const add = (socket: Socket): void => {
+    shared.connections.add(socket);
+    // A request from inside the process takes no connection.
+    if (!(socket instanceof Socket)) return;
+    shared.shares.add(socket);
+    expectConnections();
+  };
+  if (server instanceof TlsServer) server.on('connection', add);
   server.on(connectionEvent(server), (socket: Socket) => {
     const before = server instanceof TlsServer ? server.arrived(socket) : undefined;
-    if (before !== undefined) shared.connections.release(before);
-    shared.connections.add(socket);
+    if (before !== undefined && before !== socket) {
+      shared.connections.release(before);
+      shared.shares.remove(before);
+    }
+    add(socket);
     socket.once('end', () => {
       for (const { response } of open.on(socket)) if (shared.endWithClient.has(response)) response.destroy();
     });
@@ -174,10 +203,21 @@ function attach(server: Server, shared: Shared, open: OpenRequests): void {
       accept(request, socket, head);
     });
   attachUpgrades(server, {
-    acceptPeer: released(acceptPeer),
+    acceptPeer: released(acceptPeer && keptOpen(shared, acceptPeer)),
     acceptEditor: released(collaboration && ((request, _socket, head) => admitEditor(shared, request, head))),
     answerOn: (socket) => open.on(socket as Socket).at(-1)?.response,
   });
+}
+
+/** Anybody can ask for a stream between nodes. Only a caller who is not turned away has proven to be a peer. */
+function keptOpen({ shares }: Shared, accept: AcceptPeer): AcceptPeer {
+  return (request, socket, head) => {
+    accept(request, socket, head);
+    shares.note(request.socket, {
+      tenant: shares.tenantOf(request.socket),
+      by: socket.writable ? 'peer' : 'client',
+    });
+  };
 }
 
 /** An editor passes the same checks as every request. Until it is let in, it can be answered like one. */

@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextLook } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { runInSlices, type Tenant, yieldIfDue } from './time-slices.ts';
+import { expectConnections, runInSlices, type Tenant, yieldIfDue } from './time-slices.ts';
 
 /** The clock moves only by the steps of the work, so that the tests count work and not time. */
 let nowMs = 0;
@@ -80,6 +80,19 @@ describe('time slices', () => {
       }),
       { numRuns: 30 },
     );
+  });
+
+  it('share the thread with connections that the event loop accepts one in each round', async () => {
+    const [usedMs] = await whileBusy([{ jobs: 50, stepMs: 1 }], async () => {
+      for (let connections = 0; connections < 400; connections += 1) {
+        nowMs += 0.25;
+        expectConnections();
+        await nextLook();
+      }
+    });
+    // Accepting took 100 ms.
+    expect(usedMs).toBeGreaterThan(50);
+    expect(usedMs).toBeLessThan(250);
   });
 
   it('serve a newcomer before all busy tenants', async () => {

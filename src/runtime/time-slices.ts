@@ -29,6 +29,8 @@ let sliceEndsAt: number | undefined;
 /** The waiting work of each tenant, oldest first. Both maps are in the order of their turns, and a tenant is in one at most. */
 const sparse = new Map<Tenant, Set<() => void>>();
 const busy = new Map<Tenant, Set<() => void>>();
+let isConnectionExpected = false;
+let servedUntil = 0;
 
 /** Undefined: the work may go on at once. Otherwise it has to await the result first. */
 export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
@@ -55,13 +57,29 @@ export async function runInSlices<Result>(tenant: Tenant, steps: Iterator<unknow
   }
 }
 
+/**
+ * To be called for each new connection. The event loop accepts only one in each round, so the last of 200 would wait for 200
+ * rounds of slices. While connections keep coming, they get a slice of their own, which is filled with empty rounds.
+ */
+export function expectConnections(): void {
+  isConnectionExpected = true;
+}
+
 function beginRound(): void {
+  const isAccepting = isConnectionExpected && performance.now() < servedUntil + sliceMs;
+  isConnectionExpected = false;
   if (sparse.size === 0 && busy.size === 0) {
     sliceEndsAt = undefined;
     return;
   }
   setImmediate(beginRound);
-  void serve(sparse).then(() => serve(busy));
+  if (!isAccepting) void serveRound();
+}
+
+async function serveRound(): Promise<void> {
+  await serve(sparse);
+  await serve(busy);
+  servedUntil = performance.now();
 }
 
 /** Gives the tenants of a list their slices, until they have used the time of one slice together. */

@@ -5,6 +5,7 @@ import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/mode
 import { withFields } from '../../document/field-paths.ts';
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import {
   type DocumentView,
@@ -42,7 +43,14 @@ export async function changes(exchange: Exchange, database: Database): Promise<v
   try {
     const isLive = feed.kind !== 'normal';
     const { patience, signal, since } = feed;
-    const batches = database.changes({ ...wanted, since, live: isLive, signal, patience });
+    const batches = database.changes({
+      ...wanted,
+      since,
+      live: isLive,
+      signal,
+      patience,
+      tenant: exchange.tenant,
+    });
     feed.open();
     const { last, pending } = await sendRows({ exchange, database, feed, view }, batches);
     feed.end(last ?? feed.since, pending);
@@ -63,13 +71,17 @@ async function sendRows(
   batches: ReturnType<Database['changes']>,
 ): Promise<{ last: string | undefined; pending: number }> {
   const { feed } = sending;
+  const { tenant } = sending.exchange;
   let rows = 0;
   let last: string | undefined;
   let pending = 0;
   for await (const batch of batches) {
     for (const row of batch.rows) {
+      const pause = yieldIfDue(tenant);
+      if (pause !== undefined) await pause;
       rows += 1;
-      await sendRow(sending, row, rows);
+      const rest = sendRow(sending, row, rows);
+      if (rest !== undefined) await rest;
       last = row.sequence;
       if (feed.answer.isFull) await feed.flush();
     }

@@ -9,6 +9,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { readBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { startFeed } from '../feeds/feed.ts';
@@ -18,6 +19,10 @@ import { watchRights } from '../request/open-rights.ts';
 
 const databasesMax = 1_000;
 const bodyBytesMax = 262_144;
+/** Approximate memory for watching a name that nobody else watches. */
+const nameBytes = 512;
+/** A client may wait for a few databases that it cannot read yet. More names count as memory, because it can invent them. */
+const unreadableFreeMax = 10;
 /** Changes within this time share a line. */
 const gatherMs = 10;
 /** A node without a replica hears of no changes, so it names the database at this pace. */
@@ -43,6 +48,9 @@ export async function news(exchange: Exchange): Promise<void> {
   watchRights(exchange, names, () => {
     for (const name of readable) if (!mayRead(exchange, name)) note(name);
   });
+  const unreadable = names.length - readable.size;
+  if (unreadable > unreadableFreeMax)
+    stops.push(shared.answers.keep(exchange.request.socket, unreadable * nameBytes));
   feed.patience.addEventListener('abort', () => wake?.());
   try {
     feed.open();
@@ -55,6 +63,8 @@ export async function news(exchange: Exchange): Promise<void> {
         await new Promise<void>((resolve) => {
           wake = resolve;
         });
+      // One write may wake thousands of these.
+      await yieldIfDue(exchange.tenant);
       for (const name of changed) {
         // A client that has lost the database gets one last line, and learns the cause when it reads.
         if (mayRead(exchange, name)) readable.add(name);

@@ -7,7 +7,6 @@
  * more, and then waits at `_news`. Documents that `ids` names come first, with their whole history.
  */
 
-import { setImmediate } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
 import {
   goneDocument,
@@ -16,6 +15,7 @@ import {
   type SyncOpening,
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors.ts';
+import type { Tenant } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { requireDeviceUser } from '../devices/device-user.ts';
 import { firstPosition, positionText, resumedPosition, type SyncPosition } from '../devices/sync-position.ts';
@@ -31,7 +31,6 @@ const answerLengthMax = 8_000_000;
 const answerRowsMax = 20_000;
 /** A device stores the lines up to a mark at once. */
 const markedLength = 400_000;
-const rowsPerTurn = 250;
 /** A device that follows the changes knows the earlier history, or asks for it by `ids`. */
 const recentGenerations = 20;
 
@@ -39,6 +38,7 @@ interface Sending {
   readonly answer: StreamedAnswer;
   readonly database: Database;
   readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
+  readonly tenant: Tenant;
 }
 
 export async function sync(exchange: Exchange, database: Database): Promise<void> {
@@ -59,19 +59,19 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
     addLine(answer, (await isWanted(document)) ? document : goneDocument(id));
     if (answer.isFull) await answer.flush();
   }
-  const { end, since } = await sendChanges({ answer, database, isWanted }, start);
+  const { end, since } = await sendChanges({ answer, database, isWanted, tenant: exchange.tenant }, start);
   const reached = end === 'all' ? { ...first, from: undefined } : start;
   addLine(answer, { position: positionText({ ...reached, since }), end });
   answer.end();
 }
 
-async function sendChanges({ answer, database, isWanted }: Sending, start: SyncPosition) {
+async function sendChanges({ answer, database, isWanted, tenant }: Sending, start: SyncPosition) {
   let { since } = start;
   // In a first sync the device has no document that is older than its beginning, and so need not hear that it is gone.
   const unknownThrough = start.from === undefined ? 0 : (database.readThrough(start.from) ?? 0);
   const generations = start.from === undefined ? recentGenerations : undefined;
   let [rows, length, lengthAtMark] = [0, 0, 0];
-  for await (const batch of database.changes({ since, style: 'main_only' })) {
+  for await (const batch of database.changes({ since, style: 'main_only', tenant })) {
     for (const { id, sequence } of batch.rows) {
       await answer.turn();
       const document = database.readSynced(id, generations);
@@ -84,7 +84,6 @@ async function sendChanges({ answer, database, isWanted }: Sending, start: SyncP
         lengthAtMark = length;
       }
       if (answer.isFull) await answer.flush();
-      if (rows % rowsPerTurn === 0) await setImmediate();
     }
     since = batch.lastSequence;
   }

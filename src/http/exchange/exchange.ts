@@ -17,6 +17,7 @@ import type { AnswerMemory } from '../memory/answer-memory.ts';
 import type { BodyMemory, BodyShare } from '../memory/body-memory.ts';
 import type { Compressors } from '../memory/compressors.ts';
 import type { LargeContents } from './arriving-documents.ts';
+import type { ConnectionShares } from './connection-shares.ts';
 import type { Connections } from './connections.ts';
 import type { Counters } from './counters.ts';
 import type { DatabaseUpdates } from './database-updates.ts';
@@ -38,6 +39,7 @@ export interface Shared {
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
   readonly feeds: Map<ServerResponse, () => void>;
   readonly connections: Connections;
+  readonly shares: ConnectionShares;
   /** Answers that are cut when the client closes its half of the connection. */
   readonly endWithClient: WeakSet<ServerResponse>;
   /** Log lines about browser pages that were written already, so that each appears once. */

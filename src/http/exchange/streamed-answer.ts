@@ -7,6 +7,7 @@
  */
 
 import { createGzip, type Gzip } from 'node:zlib';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { ClientGone, type Exchange } from './exchange.ts';
 import { acceptsGzip, type Headers, sendBytes, sendPieces, writeHead } from './respond.ts';
 
@@ -70,7 +71,10 @@ export class StreamedAnswer {
 
   /** If this returns a promise, await it right before reading large data for this answer. */
   turn(bytes = 0): Promise<void> | undefined {
-    return this.#exchange.shared.answers.turn(this.#exchange.response, bytes);
+    const { response, shared, tenant } = this.#exchange;
+    const pause = yieldIfDue(tenant);
+    if (pause === undefined) return shared.answers.turn(response, bytes);
+    return pause.then(() => shared.answers.turn(response, bytes));
   }
 
   get isFull(): boolean {
@@ -119,6 +123,8 @@ export class StreamedAnswer {
     if (isFull) await shared.answers.write({ response, target }, pieces, beside);
     else await shared.answers.writeAndRest({ response, target }, pieces, beside);
     this.#isWaiting = false;
+    const pause = isFull ? yieldIfDue(this.#exchange.tenant) : undefined;
+    if (pause !== undefined) await pause;
     if (response.destroyed) throw new ClientGone();
   }
 

@@ -12,6 +12,7 @@
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
 import { timerMsMax } from '../../runtime/system-clock.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { count, type Query } from '../input/query.ts';
@@ -185,7 +186,8 @@ class OpenFeed implements Feed {
   }
 
   release(): void {
-    clearInterval(this.#heartbeat);
+    clearTimeout(this.#heartbeat);
+    this.#heartbeat = undefined;
     clearTimeout(this.#timeout);
     this.#exchange.shared.feeds.delete(this.#exchange.response);
   }
@@ -194,11 +196,21 @@ class OpenFeed implements Feed {
     return this.kind === 'normal' || this.kind === 'longpoll';
   }
 
+  /** Thousands of feeds with a quick heartbeat would fill the thread. So each waits for a slice, and only then sets its timer. */
+  #beat(): void {
+    const send = (): void => {
+      if (this.#heartbeat === undefined) return;
+      this.answer.heartbeat(this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n');
+      this.#heartbeat.refresh();
+    };
+    const pause = yieldIfDue(this.#exchange.tenant);
+    if (pause === undefined) send();
+    else void pause.then(send);
+  }
+
   #startTimers(): void {
     const { heartbeatMs, timeoutMs } = this.#timing;
-    const sign = this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n';
-    if (heartbeatMs !== undefined)
-      this.#heartbeat = setInterval(() => this.answer.heartbeat(sign), heartbeatMs);
+    if (heartbeatMs !== undefined) this.#heartbeat = setTimeout(() => this.#beat(), heartbeatMs);
     // A normal feed ends by itself. Its heartbeat is a line break between rows, for clients with a strict filter that finds few
     // of them.
     if (this.kind === 'normal') return;

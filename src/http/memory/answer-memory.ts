@@ -2,14 +2,15 @@
  * Limits how many bytes of unread answers a node keeps in memory, for all clients together, and for how long.
  *
  * A connection gets an answer in pieces, and the next piece follows when the client has taken the last. Bytes that a slow
- * client has not taken wait in memory. When they exceed the limit, the node cuts off the client that has taken nothing for the
- * longest time, so that clients that do read keep their connections. A client that takes nothing for `answerTimeMsMax` is cut
- * off in any case.
+ * client has not taken wait in memory. When they exceed the limit, the tenant that holds most pays: the node cuts off its client
+ * that has taken nothing for the longest time, so that other users and clients that do read keep their connections. A client that
+ * takes nothing for `answerTimeMsMax` is cut off in any case.
  */
 
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
+import type { Tenant } from '../../runtime/time-slices.ts';
 import { AnswerTurns } from './answer-turns.ts';
 
 /** Bytes that a connection gets at once, few enough for a slow client to take them in time. */
@@ -18,9 +19,15 @@ const watchIntervalMs = 1_000;
 /** Approximate bytes that Node keeps of a request that waits for its turn. */
 const requestBytes = 4_096;
 
+type Limit = 'answerMemoryBytesMax' | 'answerTimeMsMax';
+type Holder = ServerResponse | Socket | symbol;
+
 export interface AnswerMemorySettings {
   readonly bytesMax: number;
   readonly timeMsMax: number;
+  readonly tenantOf: (socket: Socket) => Tenant;
+  /** Called for each client that is cut off. */
+  readonly onRefusal: (limit: Limit) => void;
   /** Called at most about once a second with the number of clients that were cut off since the last call, and one example. */
   readonly onCut: (cut: CutClients) => void;
 }
@@ -37,24 +44,33 @@ interface Target {
 }
 
 interface Waiting {
-  readonly socket: Socket | null;
+  readonly socket: Socket;
   readonly bytes: number;
   readonly sinceMs: number;
 }
 
+/** The bytes that wait for one tenant. */
+interface Share {
+  readonly tenant: Tenant;
+  /** Clients that have taken nothing for the longest time come first. */
+  readonly waiting: Map<Holder, Waiting>;
+  bytes: number;
+}
+
 export class AnswerMemory {
   readonly #settings: AnswerMemorySettings;
-  /** Clients that have taken nothing for the longest time come first. */
-  readonly #waiting = new Map<ServerResponse | Socket, Waiting>();
+  readonly #shares = new Map<Tenant, Share>();
+  readonly #shareOf = new Map<Holder, Share>();
   /** All holders that have ever waited: each has a listener for its end. */
   readonly #known = new WeakSet<ServerResponse | Socket>();
   readonly #timer: NodeJS.Timeout;
-  readonly #turns = new AnswerTurns();
+  readonly #turns: AnswerTurns;
   #bytes = 0;
   #cut: CutClients | undefined;
 
   constructor(settings: AnswerMemorySettings) {
     this.#settings = settings;
+    this.#turns = new AnswerTurns(settings.tenantOf);
     this.#timer = setInterval(() => this.#look(), Math.min(watchIntervalMs, settings.timeMsMax));
     this.#timer.unref();
   }
@@ -86,7 +102,8 @@ export class AnswerMemory {
     const turn = this.#turns.next(response);
     if (turn !== undefined) await this.#holdUntil(turn, response, held);
     if (response.destroyed) this.#release(response);
-    else this.#wait(response, { socket: response.socket, bytes: held, sinceMs: Number.POSITIVE_INFINITY });
+    else
+      this.#wait(response, { socket: response.req.socket, bytes: held, sinceMs: Number.POSITIVE_INFINITY });
   }
 
   /**
@@ -131,14 +148,14 @@ export class AnswerMemory {
   }
 
   #holdUntil(moment: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
-    this.#wait(response, { socket: response.socket, bytes, sinceMs: performance.now() });
+    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
     return moment;
   }
 
   /** Counts bytes that went out without waiting: the end of an answer, or a heartbeat. */
   watch(response: ServerResponse, bytes = response.writableLength): void {
-    if (bytes === 0 || response.destroyed || this.#waiting.has(response)) return;
-    this.#wait(response, { socket: response.socket, bytes, sinceMs: performance.now() });
+    if (bytes === 0 || response.destroyed || this.#shareOf.has(response)) return;
+    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
     if (!response.writableEnded) response.once('drain', () => this.#release(response));
   }
 
@@ -148,40 +165,62 @@ export class AnswerMemory {
     else this.#wait(socket, { socket, bytes: requests * requestBytes, sinceMs: Number.POSITIVE_INFINITY });
   }
 
+  /** Counts memory that an open answer needs however well its client reads. The returned function ends that. */
+  keep(socket: Socket, bytes: number): () => void {
+    const holder = Symbol();
+    this.#wait(holder, { socket, bytes, sinceMs: Number.POSITIVE_INFINITY });
+    return () => this.#release(holder);
+  }
+
   /** Restarts the client's time: it has just taken something, or begins to wait. */
-  #wait(holder: ServerResponse | Socket, waiting: Waiting): void {
-    if (!this.#known.has(holder)) {
+  #wait(holder: Holder, waiting: Waiting): void {
+    if (typeof holder !== 'symbol' && !this.#known.has(holder)) {
       this.#known.add(holder);
       holder.once('close', () => this.#release(holder));
     }
     this.#release(holder);
-    this.#waiting.set(holder, waiting);
+    const tenant = this.#settings.tenantOf(waiting.socket);
+    const share = this.#shares.get(tenant) ?? { tenant, waiting: new Map(), bytes: 0 };
+    this.#shares.set(tenant, share);
+    this.#shareOf.set(holder, share);
+    share.waiting.set(holder, waiting);
+    share.bytes += waiting.bytes;
     this.#bytes += waiting.bytes;
-    for (const [slowest, { socket }] of this.#waiting) {
-      if (this.#bytes <= this.#settings.bytesMax) return;
-      this.#cutOff(slowest, socket);
+    while (this.#bytes > this.#settings.bytesMax) {
+      const largest = [...this.#shares.values()].reduce((most, each) =>
+        each.bytes > most.bytes ? each : most,
+      );
+      const [slowest, { socket }] = largest.waiting.entries().next().value!;
+      this.#cutOff(slowest, socket, 'answerMemoryBytesMax');
     }
   }
 
-  #release(holder: ServerResponse | Socket): void {
-    const waiting = this.#waiting.get(holder);
-    if (waiting === undefined) return;
-    this.#waiting.delete(holder);
-    this.#bytes -= waiting.bytes;
+  #release(holder: Holder): void {
+    const share = this.#shareOf.get(holder);
+    if (share === undefined) return;
+    const { bytes } = share.waiting.get(holder)!;
+    this.#shareOf.delete(holder);
+    share.waiting.delete(holder);
+    share.bytes -= bytes;
+    this.#bytes -= bytes;
+    if (share.waiting.size === 0) this.#shares.delete(share.tenant);
   }
 
   #look(): void {
     const before = performance.now() - this.#settings.timeMsMax;
-    for (const [holder, { sinceMs, socket }] of this.#waiting) {
-      if (sinceMs < before) this.#cutOff(holder, socket);
+    for (const { waiting } of this.#shares.values()) {
+      for (const [holder, { sinceMs, socket }] of waiting) {
+        if (sinceMs < before) this.#cutOff(holder, socket, 'answerTimeMsMax');
+      }
     }
     this.#tell();
   }
 
-  #cutOff(holder: ServerResponse | Socket, socket: Socket | null): void {
+  #cutOff(holder: Holder, socket: Socket, limit: Limit): void {
     this.#release(holder);
-    this.#cut = { connections: (this.#cut?.connections ?? 0) + 1, client: socket?.remoteAddress ?? '' };
-    socket?.destroy();
+    this.#settings.onRefusal(limit);
+    this.#cut = { connections: (this.#cut?.connections ?? 0) + 1, client: socket.remoteAddress ?? '' };
+    socket.destroy();
   }
 
   #tell(): void {

@@ -4,9 +4,14 @@
  *
  *   event loop looks what has arrived → answers read and give out `turnBytesMax` → further ones wait, one goes on at each look
  *                                     → writes and new small requests are served at once
+ *
+ * Time slices cannot do this job: an attachment is read in another thread, and takes memory long before it takes time. Tenants
+ * have their turns in rotation, so a thousand answers of one user do not stand before one answer of another.
  */
 
 import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Tenant } from '../../runtime/time-slices.ts';
 
 /** Most bytes that answers read and send before the event loop looks for new requests. One more piece may exceed this. */
 const turnBytesMax = 2_097_152;
@@ -15,8 +20,13 @@ export class AnswerTurns {
   /** Bytes that were read and sent since the last look. */
   #bytes = 0;
   #isLookDue = false;
-  /** Oldest first. */
-  readonly #waiting = new Set<() => void>();
+  /** Tenants in the order of their turns, and the answers of each, oldest first. */
+  readonly #waiting = new Map<Tenant, Set<() => void>>();
+  readonly #tenantOf: (socket: Socket) => Tenant;
+
+  constructor(tenantOf: (socket: Socket) => Tenant) {
+    this.#tenantOf = tenantOf;
+  }
 
   /** Counts bytes that were read for an answer, or went to its connection. */
   took(bytes: number): void {
@@ -34,13 +44,17 @@ export class AnswerTurns {
       if (bytes > 0) this.took(bytes);
       return undefined;
     }
+    const tenant = this.#tenantOf(response.req.socket);
+    const queue = this.#waiting.get(tenant) ?? new Set();
+    this.#waiting.set(tenant, queue);
     return new Promise((resolve) => {
       const goOn = (): void => {
-        this.#waiting.delete(goOn);
+        queue.delete(goOn);
+        if (queue.size === 0) this.#waiting.delete(tenant);
         response.off('close', goOn);
         resolve();
       };
-      this.#waiting.add(goOn);
+      queue.add(goOn);
       response.once('close', goOn);
     });
   }
@@ -49,7 +63,12 @@ export class AnswerTurns {
     if (this.#isLookDue) return;
     this.#isLookDue = true;
     setImmediate(() => {
-      const [first] = this.#waiting;
+      const [turn] = this.#waiting;
+      if (turn === undefined) return;
+      const [tenant, queue] = turn;
+      this.#waiting.delete(tenant);
+      this.#waiting.set(tenant, queue);
+      const [first] = queue;
       first?.();
     });
     // This runs after the answer that went on has sent its piece, so that the piece does not count against the next ones.

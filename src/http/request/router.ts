@@ -5,7 +5,9 @@
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Principal } from '../../services/services.ts';
+import { tooManyConnections } from '../exchange/connection-shares.ts';
 import { preflightHeaders } from '../exchange/cors.ts';
 import { ClientGone, type Exchange, type Settled } from '../exchange/exchange.ts';
 import { sendEmpty, sendError } from '../exchange/respond.ts';
@@ -74,6 +76,9 @@ export interface Routes {
 /** Reserved names that are databases, not endpoints. */
 const systemDatabases: ReadonlySet<string> = new Set(['_users', '_replicator', '_global_changes']);
 
+/** An orchestrator restarts a node whose probes wait. */
+const probes: ReadonlySet<string | undefined> = new Set(['livez', 'readyz', '_up']);
+
 /** Answers the request. Throws or rejects with the error to be sent. */
 export function dispatch(routes: Routes, exchange: Exchange): Outcome {
   const preflight = preflightHeaders(exchange);
@@ -88,9 +93,30 @@ export function dispatch(routes: Routes, exchange: Exchange): Outcome {
   return begin(routes, exchange, principal);
 }
 
+/** Once its tenant is known, a request gets its share of the connections and of the main thread. */
 function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcome {
-  const first = exchange.segments[0];
   admitPrincipal(exchange, principal);
+  const { request, response, segments, shared, tenant } = exchange;
+  const isUrgent =
+    principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
+  if (!isUrgent && shared.shares.isOneTooMany(request.socket, tenant)) {
+    response.shouldKeepAlive = false;
+    throw tooManyConnections();
+  }
+  const client = exchange.takeOver === undefined ? 'client' : 'editor';
+  shared.shares.note(request.socket, { tenant, by: principal.isPeer ? 'peer' : client });
+  const pause = isUrgent ? undefined : yieldIfDue(tenant);
+  if (pause === undefined) return routeWithRights(routes, exchange);
+  return pause.then(() => {
+    if (response.destroyed) throw new ClientGone();
+    // The account may have changed while the request waited.
+    exchange.principal = exchange.services.access.present(principal);
+    return routeWithRights(routes, exchange);
+  });
+}
+
+function routeWithRights(routes: Routes, exchange: Exchange): Outcome {
+  const first = exchange.segments[0];
   const outcome = route(routes, exchange, first);
   keepRights(exchange, first === undefined || isOfServer(first) ? undefined : first);
   return outcome;

@@ -92,6 +92,12 @@ export function endWith(socket: Duplex, error: TercetError): void {
   endSoon(socket, rawAnswer(error));
 }
 
+/** Like {@link endWith}, where the connection has to be gone at once. A client that is still sending may miss the answer. */
+export function cutWith(socket: Duplex, error: TercetError): void {
+  if (socket.writable) socket.write(rawAnswer(error));
+  socket.destroy();
+}
+
 function endSoon(socket: Duplex, last?: string): void {
   socket.end(last);
   // Closing at once, with unread bytes left, would reset the connection and lose the answer.

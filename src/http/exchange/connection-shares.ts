@@ -1,0 +1,140 @@
+/**
+ * Keeps one person from taking all connections. Nobody has a fixed share: while there is room, one account may hold nearly all of
+ * them, as thousands of devices do. A full node still takes each new connection, because it may be that of a probe, a peer or
+ * another user. It makes room by closing others, in this order:
+ *
+ *   1. connections that have not sent a request, oldest first, as far as they are more than a twentieth of the limit
+ *   2. those of the tenant that holds most: idle ones, then feeds and editors, then other reads and bodies that still arrive
+ *
+ * A connection belongs to the tenant of its latest request. The node never closes a peer's connection, or one whose write has
+ * arrived and has no answer yet. A tenant with more than half of a full node's connections gets a refusal on further ones.
+ */
+
+import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { failure, type TercetError } from '../../errors.ts';
+import type { Tenant } from '../../runtime/time-slices.ts';
+import type { OpenRequests } from './open-requests.ts';
+
+export interface ConnectionSharesContext {
+  readonly connectionsMax: number;
+  readonly open: Pick<OpenRequests, 'on' | 'latestOn'>;
+  readonly feeds: Pick<ReadonlySet<ServerResponse>, 'has'>;
+  /** Has to close the connection at once. @param isSilent the client has not sent a request */
+  readonly shed: (socket: Socket, isSilent: boolean) => void;
+}
+
+/** The latest request of a connection. */
+export interface Use {
+  readonly tenant: Tenant;
+  readonly by: 'client' | 'editor' | 'peer';
+}
+
+/** Lower ranks are closed first. */
+const ranks = { idle: 0, lasting: 1, busy: 2, kept: 3 } as const;
+
+export class ConnectionShares {
+  readonly #context: ConnectionSharesContext;
+  /** Oldest first. */
+  readonly #sockets = new Set<Socket>();
+  readonly #uses = new WeakMap<Socket, Use>();
+  /** Choosing looks at all connections, so the node makes room for several at once. */
+  readonly #shedAtOnce: number;
+  readonly #silentKept: number;
+  #arrivalsUntilLook = 0;
+  /** The tenant with more than half of the connections when the node last made room, while the node stays full. */
+  #greedy: Tenant | undefined;
+
+  constructor(context: ConnectionSharesContext) {
+    this.#context = context;
+    this.#shedAtOnce = Math.ceil(context.connectionsMax / 200);
+    this.#silentKept = Math.max(4, Math.ceil(context.connectionsMax / 20));
+  }
+
+  /** Where too few connections can be closed, the node takes new ones up to this number. */
+  get ceiling(): number {
+    return this.#context.connectionsMax + 2 * this.#silentKept;
+  }
+
+  add(socket: Socket): void {
+    if (this.#sockets.has(socket)) return;
+    this.#sockets.add(socket);
+    socket.once('close', () => this.remove(socket));
+    this.#arrivalsUntilLook -= 1;
+    if (this.#sockets.size <= this.#context.connectionsMax || this.#arrivalsUntilLook > 0) return;
+    this.#arrivalsUntilLook = this.#shedAtOnce;
+    this.#makeRoom();
+  }
+
+  remove(socket: Socket): void {
+    this.#sockets.delete(socket);
+  }
+
+  /** Whether this request is the first of its connection, and its tenant has to leave the last connections to others. */
+  isOneTooMany(socket: Socket, tenant: Tenant): boolean {
+    if (this.#greedy !== tenant || this.#uses.has(socket) || !this.#sockets.has(socket)) return false;
+    if (this.#sockets.size <= this.#context.connectionsMax - this.#shedAtOnce) this.#greedy = undefined;
+    return this.#greedy !== undefined;
+  }
+
+  note(socket: Socket, use: Use): void {
+    this.#uses.set(socket, use);
+  }
+
+  tenantOf(socket: Socket): Tenant {
+    return this.#uses.get(socket)?.tenant ?? `address:${socket.remoteAddress}`;
+  }
+
+  #makeRoom(): void {
+    const { connectionsMax, open, shed } = this.#context;
+    const silent: Socket[] = [];
+    const byTenant = new Map<Tenant, Socket[]>();
+    for (const socket of this.#sockets) {
+      if (!this.#uses.has(socket) && open.latestOn(socket) === undefined) silent.push(socket);
+      else {
+        const tenant = this.tenantOf(socket);
+        const held = byTenant.get(tenant);
+        if (held === undefined) byTenant.set(tenant, [socket]);
+        else held.push(socket);
+      }
+    }
+    this.#greedy = [...byTenant].find(([, held]) => held.length > connectionsMax / 2)?.[0];
+    const tooSilent = new Set(silent.slice(0, -this.#silentKept));
+    const wanted = this.#sockets.size - connectionsMax - 1 + this.#shedAtOnce;
+    const others = tooSilent.size >= wanted ? [] : this.#inOrder([...byTenant.values()]);
+    for (const socket of [...tooSilent, ...others].slice(0, wanted)) {
+      this.remove(socket);
+      shed(socket, tooSilent.has(socket));
+    }
+  }
+
+  /** The connections that may be closed. Each is taken from the tenant that holds most once those before it are gone. */
+  #inOrder(tenants: readonly (readonly Socket[])[]): Socket[] {
+    const candidates = tenants.flatMap((held) =>
+      held
+        .map((socket, age) => ({ socket, age, rank: this.#rankOf(socket) }))
+        .filter(({ rank }) => rank !== ranks.kept)
+        // The newest feeds go first, so that devices that come back do not push out one settled device after another.
+        .sort((a, b) => a.rank - b.rank || (a.rank === ranks.lasting ? b.age - a.age : a.age - b.age))
+        .map(({ socket, rank }, gone) => ({ socket, rank, held: held.length - gone })),
+    );
+    return candidates.sort((a, b) => b.held - a.held || a.rank - b.rank).map(({ socket }) => socket);
+  }
+
+  #rankOf(socket: Socket): number {
+    const by = this.#uses.get(socket)?.by;
+    if (by === 'peer') return ranks.kept;
+    if (by === 'editor') return ranks.lasting;
+    const [current] = this.#context.open.on(socket);
+    if (current === undefined) return ranks.idle;
+    const { request, response } = current;
+    if (this.#context.feeds.has(response)) return ranks.lasting;
+    const mayWrite = request.method !== 'GET' && request.method !== 'HEAD';
+    return mayWrite && request.complete && !response.writableEnded ? ranks.kept : ranks.busy;
+  }
+}
+
+export function tooManyConnections(): TercetError {
+  const reason = 'This node has too many connections (connectionsMax): ask another node, or try again later.';
+  return failure('service_unavailable', reason, { limit: 'connectionsMax', retryAfterSeconds: 5 });
+}
