@@ -174,6 +174,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'http/server': ['services', 'peers', 'http/exchange'],
   http: [
+    'runtime',
     'services',
     'http/memory',
     'http/exchange',
