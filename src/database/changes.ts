@@ -38,6 +38,8 @@ const filteredAtOnce = 100;
 const filteredBytesMax = 262_144;
 /** A reader so near the end gets its entries by their keys, because a scan goes to another thread and back. */
 const nearPlacesMax = 64;
+/** The chunk of a scan is unpacked when it arrives, outside any time slice. So chunks are small where crowds may read. */
+const sharedChunkBytes = 16_384;
 
 export interface ChangesContext extends ReadContext {
   /** The position of the newest committed change. */
@@ -133,9 +135,14 @@ class FeedReader {
       // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
       const mayRush = !descending && this.#query.includeDocuments !== true;
       const isNear = mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left);
+      const isShared = this.#query.tenant !== undefined;
       const chunks = isNear
         ? [this.#entriesUpTo(end)]
-        : store.scan(range, { reverse: descending, ...this.#scanLimit() });
+        : store.scan(range, {
+            reverse: descending,
+            ...this.#scanLimit(),
+            ...(isShared && { chunkBytes: sharedChunkBytes }),
+          });
       for await (const entries of chunks) {
         const { filter } = this.#query;
         const batches =

@@ -23,6 +23,8 @@ import { setImmediate } from 'node:timers';
 export type Tenant = `${'user' | 'address' | 'database'}:${string}`;
 
 const sliceMs = 5;
+/** Results of other threads arrive in empty rounds too, and may use up the time that was meant for new connections. */
+const emptyRoundsMin = 24;
 
 /** Undefined: no slice has begun since the event loop last looked for events. */
 let sliceEndsAt: number | undefined;
@@ -31,6 +33,7 @@ const sparse = new Map<Tenant, Set<() => void>>();
 const busy = new Map<Tenant, Set<() => void>>();
 let isConnectionExpected = false;
 let servedUntil = 0;
+let emptyRounds = 0;
 
 /** Undefined: the work may go on at once. Otherwise it has to await the result first. */
 export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
@@ -66,7 +69,9 @@ export function expectConnections(): void {
 }
 
 function beginRound(): void {
-  const isAccepting = isConnectionExpected && performance.now() < servedUntil + sliceMs;
+  const isAccepting =
+    isConnectionExpected && (emptyRounds < emptyRoundsMin || performance.now() < servedUntil + sliceMs);
+  emptyRounds = isAccepting ? emptyRounds + 1 : 0;
   isConnectionExpected = false;
   if (sparse.size === 0 && busy.size === 0) {
     sliceEndsAt = undefined;
