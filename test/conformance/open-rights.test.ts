@@ -30,12 +30,16 @@ async function changeUser(name: string, members: object): Promise<void> {
   expect((await admin(`PUT ${accountOf(name)}`, { ...json, ...members })).status).toBeLessThan(300);
 }
 
+async function addUser(name: string): Promise<void> {
+  const user = { name, type: 'user', roles: ['staff', 'other'], password_sha: hashOf('word'), salt: 'salt' };
+  await admin(`PUT ${accountOf(name)}`, user);
+}
+
 let made = 0;
 /** A user, and a database of the same name that he may use by a role. */
 async function member(query = ''): Promise<string> {
   const name = `u${++made}`;
-  const user = { name, type: 'user', roles: ['staff', 'other'], password_sha: hashOf('word'), salt: 'salt' };
-  await admin(`PUT ${accountOf(name)}`, user);
+  await addUser(name);
   await admin(`PUT /${name}${query}`);
   await admin(`PUT /${name}/_security`, { members: { roles: ['staff'] } });
   const statusAt = async (node: TercetNode) => (await ask(node, `GET /${name}`, undefined, as(name))).status;
@@ -232,7 +236,8 @@ describe('the honest crowd', () => {
 
   test('a user gets the answer to the request that changes his password, at every node', async () => {
     for (const node of nodes) {
-      const name = await member();
+      const name = `u${++made}`;
+      await addUser(name);
       const { json } = await ask(node, `GET ${accountOf(name)}`, undefined, as(name));
       // The comparison comes between the commit and the answer.
       const keep = vi.spyOn(Grants.prototype, 'keep');

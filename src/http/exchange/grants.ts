@@ -123,18 +123,14 @@ export class Grants {
 
   /** A loss that leaves the user a member. @throws TercetError for a loss that does not */
   #loss(before: Grant, principal: Principal, security: SecurityObject | undefined): TercetError | undefined {
-    const hasLostRole = before.principal.roles.some((role) => !principal.roles.includes(role));
-    const loss = () => failure('forbidden', 'You lost a right while this request was open.');
-    if (security === undefined || before.security === undefined) {
-      // A witness forwards requests to databases that it does not have, and cannot tell which roles they need.
-      if (hasLostRole && before.database !== undefined) throw loss();
-    } else {
-      if (!isDatabaseMember(principal, security) && isDatabaseMember(before.principal, before.security))
+    let hasLost = before.principal.roles.some((role) => !principal.roles.includes(role));
+    if (security !== undefined && before.security !== undefined) {
+      // A request that had no right so far waits for the gate, or is one that hooks judge.
+      if (isDatabaseMember(before.principal, before.security))
         this.#context.access.requireDatabaseMember(principal, security);
-      if (isDatabaseAdmin(before.principal, before.security) && !isDatabaseAdmin(principal, security))
-        return loss();
+      hasLost ||= isDatabaseAdmin(before.principal, before.security) && !isDatabaseAdmin(principal, security);
     }
-    return hasLostRole ? loss() : undefined;
+    return hasLost ? failure('forbidden', 'You lost a right while this request was open.') : undefined;
   }
 
   #report(error: unknown): void {
