@@ -18,7 +18,18 @@ const patience = { timeout: 10_000 };
 let nodes: TercetNode[];
 const closers: (() => void)[] = [];
 
-const as = (name: string) => ({ authorization: `Basic ${Buffer.from(`${name}:word`).toString('base64')}` });
+/** Users have a cookie, which saves two nodes the check of a password. Admins send their password. */
+const cookies = new Map<string, string>();
+function as(name: string): Record<string, string> {
+  const cookie = cookies.get(name);
+  return cookie ? { cookie } : { authorization: `Basic ${Buffer.from(`${name}:word`).toString('base64')}` };
+}
+
+async function signIn(name: string): Promise<void> {
+  const { headers } = await ask(nodes[0]!, 'POST /_session', { name, password: 'word' });
+  cookies.set(name, headers.get('set-cookie')!.split(';')[0]!);
+}
+
 const admin = (line: string, body?: unknown) => ask(nodes[0]!, line, body, as('root'));
 /** Hashes that cost no time to make. */
 const hashOf = (password: string, salt = 'salt') =>
@@ -33,6 +44,7 @@ async function changeUser(name: string, members: object): Promise<void> {
 async function addUser(name: string): Promise<void> {
   const user = { name, type: 'user', roles: ['staff', 'other'], password_sha: hashOf('word'), salt: 'salt' };
   await admin(`PUT ${accountOf(name)}`, user);
+  await signIn(name);
 }
 
 let made = 0;
@@ -117,6 +129,7 @@ async function compared(): Promise<void> {
   const salt = `salt${++made}`;
   await changeUser(probe, { salt, password_sha: hashOf('word', salt) });
   await expect.poll(() => stillOpen(feeds), patience).toEqual([]);
+  await signIn(probe);
 }
 
 beforeAll(async () => {
