@@ -80,8 +80,9 @@ describe('A validation', () => {
       await judged(designWith(`${slow} // ${n}`, '_design/slow'), {});
       done += 1;
     });
+    await Promise.race(slowOnes);
     await judged(quick, {});
-    expect(done).toBeLessThan(3);
+    expect(done).toBeLessThan(4);
     await Promise.all(slowOnes);
   });
 

@@ -26,9 +26,9 @@ describe.skipIf(probeMissing)('A selector that takes long', () => {
   });
   afterAll(() => harness.close());
 
-  const elements = { list: { $elemMatch: { $or: times(500, (at) => ({ $eq: 9_999 + at })) } } };
+  const elements = { list: { $elemMatch: { $or: times(1_500, (at) => ({ $eq: 9_999 + at })) } } };
   const fields = Object.fromEntries(times(3_000, (at) => [`f${at}`, { $gt: at }]));
-  const patterns = { $or: times(500, (at) => ({ text: { $regex: `^\\p{L}\\p{Lu}{0,200}a|${at}` } })) };
+  const patterns = { $or: times(1_500, (at) => ({ text: { $regex: `^\\p{L}\\p{Lu}{0,200}a|${at}` } })) };
   it.each([
     ['a pattern', '/db/_find', { selector: hardPattern }, '"long"'],
     ['a pattern', '/db/_changes?filter=_selector', { selector: hardPattern }, '"long"'],
