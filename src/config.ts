@@ -58,7 +58,7 @@ export const limits = {
   /** Ids and revisions together, in one `_purge`: all of them are one write. */
   purgedRevisionsMax: 10_000,
   /** The revisions that all documents of one transaction or `_purge` have together, unless a server admin sends it. */
-  touchedRevisionsMax: 100_000,
+  touchedRevisionsMax: 50_000,
   /** Conditions in a selector. Items of `$in` and `$nin` count only if they are arrays or objects. */
   selectorConditionsMax: 10_000,
   /** Values in a selector, with all items of its lists. Each 32 characters of texts and names count as one more. */

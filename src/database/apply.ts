@@ -88,7 +88,7 @@ export function applyEdit(turn: Turn, edit: DocumentEdit, settings: ApplySetting
   const endsLeaf = edit.deleted && head !== undefined && nodeOf(head.graph, parents[0]!)?.deleted === false;
   const tooLong = endsLeaf ? undefined : refusalOfGraph(edit, head, grown.graph, settings);
   if (tooLong !== undefined) {
-    spendPass(turn, head);
+    spendPass(turn, head, costOf.comparedRevision);
     return failed(edit.id, tooLong);
   }
   const stamp = turn.newStamp(edit);
@@ -278,9 +278,10 @@ function join(
   const grown = addPath(before, path, { deleted, stored: true }, settings.digest, compare).graph;
   const graph = grown === before ? grown : withParents(grown, arrival);
   if (graph !== grown) compare();
+  turn.spend((graph.nodes.length - before.nodes.length) * costOf.revision);
   const tooLong = refusalOfGraph(arrival, head, graph, settings);
   if (tooLong === undefined) settle(turn, id, head, graph, { revision, record }, settings);
-  else spendPass(turn, head);
+  else compare();
   return tooLong;
 }
 

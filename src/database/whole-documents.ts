@@ -13,7 +13,7 @@ import { derivedTombstone, treeLeaves } from '../document/tree-projection.ts';
 import { keyKinds } from '../store/keys.ts';
 import { recordOf } from './edited-revision.ts';
 import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from './model.ts';
-import { type DocumentContext, openRevisions } from './reads.ts';
+import { type DocumentContext, type OpenOptions, openRevisions } from './reads.ts';
 import { decodeHead, decodeSoleLeaf, type Head } from './records.ts';
 import type { Turn } from './turn.ts';
 
@@ -53,8 +53,9 @@ export function wholeDocument(
   context: DocumentContext,
   id: string,
   wanted: 'all' | readonly string[],
+  last?: OpenOptions['last'],
 ): readonly WholeRevision[] {
-  return [...openRevisions(context, id, wanted, { path: true, latest: true })].flatMap((leaf) =>
+  return [...openRevisions(context, id, wanted, { path: true, latest: true, last })].flatMap((leaf) =>
     leaf.kind === 'found' ? [wholeRevision(leaf.document)] : [],
   );
 }

@@ -46,6 +46,14 @@ export function bytesOf(revisions: readonly WholeRevision[]): number {
   }, 0);
 }
 
+/** Reading an id from a graph and writing it into a frame takes as long as copying this many more bytes of a body. */
+const idLoadBytes = 150;
+
+/** The size by which frames with whole paths are cut, so that none takes long to make or to read. */
+export function loadOf(revisions: readonly WholeRevision[]): number {
+  return revisions.reduce((sum, { path }) => sum + idLoadBytes * path.ids.length, bytesOf(revisions));
+}
+
 /** How often the sender supplies a missing path or missing contents. */
 const suppliesMax = 2;
 

@@ -5,6 +5,7 @@
 
 import type { Database } from '../database/database.ts';
 import { committedOf } from '../database/leaderless.ts';
+import type { OpenOptions } from '../database/reads.ts';
 import {
   leafRevisions,
   shownLeaves,
@@ -14,7 +15,7 @@ import {
 import type { Revision } from '../document/revision.ts';
 import { batchBytesMax } from './core/batches.ts';
 import { digestOfLeaves } from './core/hash-buckets.ts';
-import { bytesOf } from './delivery.ts';
+import { loadOf } from './delivery.ts';
 import type { DocumentPart } from './document-parts.ts';
 import type { HeldDocument } from './revision-codec.ts';
 
@@ -36,11 +37,12 @@ export function partHere(database: Database, id: string, known: ReadonlySet<Revi
   const committed = committedOf(database);
   const leaves = shownLeaves(committed, id);
   const revisions: WholeRevision[] = [];
+  const last: OpenOptions['last'] = {};
   let bytes = 0;
   for (const leaf of leaves) {
     if (known.has(leaf)) continue;
-    const found = wholeDocument(committed, id, [leaf]);
-    bytes += bytesOf(found);
+    const found = wholeDocument(committed, id, [leaf], last);
+    bytes += loadOf(found);
     if (revisions.length > 0 && bytes > batchBytesMax) return { isLast: false, leaves, revisions };
     revisions.push(...found);
   }

@@ -16,7 +16,7 @@ import {
 } from './answer-codec.ts';
 import { CallBatches, type Reply } from './call-batches.ts';
 import { batchBytesMax, batchLength } from './core/batches.ts';
-import { bytesOf } from './delivery.ts';
+import { bytesOf, loadOf } from './delivery.ts';
 import { decodePart, encodePartQuestion, gatherParts } from './document-parts.ts';
 import {
   decodeDocuments,
@@ -140,8 +140,8 @@ interface Asked {
 
 const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * batchBytesMax };
 
-function insertBytesOf({ revision }: InsertItem): number {
-  return bytesOf([revision]);
+function insertBytesOf({ isWhole, revision }: InsertItem): number {
+  return isWhole ? loadOf([revision]) : bytesOf([revision]);
 }
 
 /** The first revisions stay stored, whatever happens to the rest, so a missing second answer means `unknown`. */

@@ -23,7 +23,7 @@ import {
   type ToldDigest,
   type Verdict,
 } from './answer-codec.ts';
-import { bytesOf } from './delivery.ts';
+import { loadOf } from './delivery.ts';
 import { decodePartQuestion, encodePart } from './document-parts.ts';
 import { digestHere, documentHere, partHere } from './holding.ts';
 import {
@@ -140,7 +140,7 @@ export class ReplicaServer {
       if (database === undefined) return 'no_database';
       const held = unlessLost(() => documentHere(database, id));
       if (held === undefined) return lost;
-      const size = bytesOf(held.revisions);
+      const size = loadOf(held.revisions);
       if (size > answerBytes && held.revisions.length > 1) return 'in_parts';
       if (size > left && left < answerBytes) return 'not_now';
       left -= size;

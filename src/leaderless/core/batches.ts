@@ -1,4 +1,4 @@
-/** How many items go to another replica at once: a frame has a limit, and its receiver joins all of it in one turn. */
+/** How many items go to another replica at once: a frame has a limit, and its receiver reads all of it in one step. */
 
 export interface BatchLimits {
   readonly itemsMax: number;
