@@ -12,6 +12,7 @@
  * unknown.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { applyEdit, applyReplicated } from '../../database/apply.ts';
 import type { BlobContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
@@ -423,6 +424,7 @@ export class LoggedWrites implements Writes {
     let hasFailed = false;
     /** Resolves with the number of writes that are on their way, once the next ones may be checked. */
     const begin = async (part: readonly Placed<Write>[]): Promise<number> => {
+      if (parts.length > 0) await nextTurn();
       const ids = [...new Set(part.map(({ write }) => write.id))];
       // A part that is not acknowledged keeps its locks. The request has to fail then, and must not wait for these locks.
       if (ids.some((id) => unacknowledged.has(id))) {
