@@ -71,6 +71,8 @@ export const limits = {
   shownFieldsMax: 1_000,
   /** Fields of one index. */
   indexFieldsMax: 32,
+  /** The memory that one user takes on a node with documents that are open for live editing. */
+  liveMemoryOfUserBytesMax: 128_000_000,
   /** The budget of one merge or comparison of a document's contents, which runs in a thread. */
   mergeTimeMsMax: 30_000,
   mergeHeapMegabytesMax: 512,
@@ -100,6 +102,7 @@ export const adjustableLimits = [
   'answerTimeMsMax',
   'attachmentBytesMax',
   'databasesMax',
+  'liveMemoryOfUserBytesMax',
   'touchedRevisionsMax',
   'jsonDepthMax',
   'connectionsMax',

@@ -239,6 +239,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     ...base,
     node: name,
     documentBytesMax: settings.limits.documentBytesMax,
+    memoryOfUserBytesMax: settings.limits.liveMemoryOfUserBytesMax,
     peers: peerNames,
     leader: (database) =>
       (databases.replication(database).region === undefined ? cluster.status() : region.standing()).leader,

@@ -7,6 +7,7 @@ import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import { type Doc, snapshot, snapshotContainsUpdate } from 'yjs';
 import { mustBeEdits } from '../document/live-text.ts';
 import type { TercetError } from '../errors.ts';
+import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import type { RightsHolder } from '../services/collaboration.ts';
 import type { Principal } from '../services/services.ts';
 import type { LiveLimits } from './limits.ts';
@@ -20,7 +21,7 @@ import {
   refusal,
   syncMessage,
 } from './messages.ts';
-import { newsIn, updateOf } from './presence.ts';
+import { countOfPeople, newsIn, updateOf } from './presence.ts';
 
 /** Codes with which connections close. An editor does not connect again after those from 4400 to 4499. */
 export const closeCodes = {
@@ -49,7 +50,8 @@ export class EditorSocket extends WebSocket {
 interface EditedPage {
   readonly doc: Doc;
   readonly awareness: Awareness;
-  hasRoomFor(update: Uint8Array): boolean;
+  /** The reason why the page cannot take this edit. Undefined when it can. */
+  lackOfRoom(update: Uint8Array, editor: Editor): string | undefined;
   edit(update: Uint8Array, editor: Editor): void;
   /** Takes what an editor has that was not connected for some time. @param known the edits that it has */
   reunite(update: Uint8Array, known: Uint8Array, editor: Editor): void;
@@ -60,20 +62,24 @@ interface EditedPage {
 export interface EditorContext {
   readonly page: EditedPage;
   readonly principal: Principal;
+  readonly tenant: Tenant;
   readonly limits: LiveLimits;
   readonly onDefect: (error: unknown) => void;
 }
 
 export class Editor implements RightsHolder {
   principal: Principal;
+  readonly tenant: Tenant;
   readonly #context: EditorContext;
   readonly #socket: WebSocket;
   /** The numbers under which this editor shows itself to the others. */
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #known: Uint8Array | undefined;
-  /** Messages that wait until the right to write is known. Undefined when none has to wait. */
+  /** Messages that wait for their turn, or until the right to write is known. Undefined when none has to wait. */
   #waiting: Uint8Array[] | undefined;
+  /** Set when the connection has closed while messages wait. The editor stays on its page until they are read. */
+  #leaveLater: (() => void) | undefined;
   #mayWrite: 'unknown' | 'yes' | 'no' = 'unknown';
   #isAlive = true;
   #hasRights = true;
@@ -84,6 +90,7 @@ export class Editor implements RightsHolder {
     this.#socket = socket;
     this.#context = context;
     this.principal = context.principal;
+    this.tenant = context.tenant;
     const { awareness, doc } = context.page;
     const onPresence = (change: PresenceChange, origin: unknown) => {
       if (origin === this) this.#shows(change);
@@ -96,10 +103,14 @@ export class Editor implements RightsHolder {
     });
     // `close` follows each error.
     socket.on('error', () => {});
-    socket.on('close', () => {
+    const leave = () => {
       awareness.off('update', onPresence);
       context.page.leave(this);
       removeAwarenessStates(awareness, [...this.clients], undefined);
+    };
+    socket.on('close', () => {
+      if (this.#waiting === undefined) leave();
+      else this.#leaveLater = leave;
     });
     this.send(questionFor(doc));
     this.#showEverybody();
@@ -147,7 +158,18 @@ export class Editor implements RightsHolder {
     if (!this.#hasRights) return;
     if (!isBinary) this.close(closeCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
     else if (this.#waiting !== undefined) this.#waiting.push(message);
-    else this.#read(message);
+    else this.#readInTurn(message);
+  }
+
+  #readInTurn(message: Uint8Array): void {
+    const turn = yieldIfDue(this.tenant);
+    if (turn === undefined) {
+      this.#read(message);
+      return;
+    }
+    this.#waiting = [message];
+    this.#socket.pause();
+    void turn.then(() => this.#goOn());
   }
 
   #read(message: Uint8Array): void {
@@ -190,6 +212,10 @@ export class Editor implements RightsHolder {
 
   #takePresence(update: Uint8Array): void {
     const { limits, page } = this.#context;
+    if (countOfPeople(update) > limits.presencesOfMessageMax) {
+      this.close(closeCodes.tooMuch, tooManyClients);
+      return;
+    }
     const news = newsIn(update, page.awareness, this.clients);
     if (news.length > clientsMax) this.close(closeCodes.tooMuch, tooManyClients);
     else if (news.some(({ state }) => state.length > limits.presenceBytesMax))
@@ -201,7 +227,8 @@ export class Editor implements RightsHolder {
     const { page } = this.#context;
     mustBeEdits(update);
     if (this.#mayWrite === 'yes') {
-      if (!page.hasRoomFor(update)) this.close(closeCodes.tooMuch, 'The text and its history are too long.');
+      const lack = page.lackOfRoom(update, this);
+      if (lack !== undefined) this.close(closeCodes.tooMuch, lack);
       else if (step === messageYjsSyncStep2 && this.#known !== undefined)
         page.reunite(update, this.#known, this);
       else page.edit(update, this);
@@ -241,6 +268,7 @@ export class Editor implements RightsHolder {
     this.#waiting = undefined;
     this.#socket.resume();
     for (const message of waiting) this.#arrived(message as Buffer, true);
+    if (this.#waiting === undefined) this.#leaveLater?.();
   }
 
   #shows({ added, removed, updated }: PresenceChange): void {

@@ -9,6 +9,8 @@ export const liveLimits = {
   editorsOfPageMax: 500,
   /** The name, the cursor and other things that an editor shows to the others while it is connected. */
   presenceBytesMax: 65_536,
+  /** The people of whom one message tells. Editors send back the presence of everybody else. */
+  presencesOfMessageMax: 50_000,
   /** So many editors of a page hear of each change at once. */
   toldAtOnceMax: 50,
   /** With more editors, a change waits so long for each of them. */

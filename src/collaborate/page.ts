@@ -27,15 +27,17 @@ import { takeBackGuesses } from '../document/returning-text.ts';
 import type { Digest, Revision } from '../document/revision.ts';
 import { noteClashes } from '../document/text-clashes.ts';
 import { editsOfAll } from '../document/text-states.ts';
-import { assert, failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors.ts';
 import { pause, waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from '../services/services.ts';
 import { Audience } from './audience.ts';
 import { Editor } from './editor.ts';
 import type { LiveLimits } from './limits.ts';
 import { type PresenceChange, refusal } from './messages.ts';
 import { type Frame, OtherNode, OtherNodes } from './other-nodes.ts';
+import type { PageMemory } from './page-memory.ts';
 import { Saving } from './saving.ts';
 import { StoredText, storedOrigin } from './stored-text.ts';
 
@@ -53,6 +55,11 @@ export interface PageContext {
   readonly digest: Digest;
   readonly limits: LiveLimits;
   readonly documentBytesMax: number;
+  /** The user who has opened the page. Undefined when another node has asked for it. */
+  readonly opener: Tenant | undefined;
+  readonly memory: PageMemory;
+  /** The error for a user whose pages may not grow. */
+  readonly refusalOfMemory: (user: Tenant | undefined) => TercetError | undefined;
   readonly peers: () => readonly string[];
   readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** The name of the node that leads a database, if it has a leader that is known. */
@@ -77,8 +84,11 @@ export class Page {
   readonly #others: OtherNodes;
   readonly #saving: Saving;
   #isLoaded = false;
+  #takingIn: Promise<void> | undefined;
+  #isFollowing = false;
   /** The state needs no more room than this. */
   #bytesMax = 0;
+  #unplacedBytes = 0;
   /** Counts the edits that people made, here or on other nodes. */
   #edits = 0;
   /** The value of `#edits` when everything was stored. */
@@ -135,6 +145,15 @@ export class Page {
     return this.#editors.size === 0 && this.#saving.isDone;
   }
 
+  /** Whether the page can be dropped at once, to free the memory that this user pays for. */
+  isSpareOf(user: Tenant): boolean {
+    return this.#isLoaded && this.isIdle && this.#context.memory.isPaidBy(user);
+  }
+
+  get hasUnstored(): boolean {
+    return !this.#saving.isDone;
+  }
+
   get isFailing(): boolean {
     return this.#saving.isFailing;
   }
@@ -156,8 +175,12 @@ export class Page {
     return this.#editors.size === 0 && this.#others.open.length === 0 && this.#edits > this.#versionEdits;
   }
 
-  /** Whether the text has room for this edit. */
-  hasRoomFor(update: Uint8Array): boolean {
+  lackOfRoom(update: Uint8Array, { tenant }: Editor): string | undefined {
+    if (!this.#hasRoomFor(update)) return 'The text and its history are too long.';
+    return this.#context.refusalOfMemory(tenant)?.reason;
+  }
+
+  #hasRoomFor(update: Uint8Array): boolean {
     const { stateBytesMax } = this.#context.limits;
     if (this.#bytesMax + update.length <= stateBytesMax) return true;
     // Edits need less room together than one by one.
@@ -169,26 +192,50 @@ export class Page {
   edit(update: Uint8Array, editor: Editor): void {
     this.#author = formatOnBehalfOf(editor.principal);
     applyUpdate(this.doc, update, editor);
+    this.#countUnplaced(update, editor);
   }
 
   /** Takes what an editor has that was not connected for some time. @param known the state vector of the editor */
   reunite(update: Uint8Array, known: Uint8Array, editor: Editor): void {
     this.#author = formatOnBehalfOf(editor.principal);
     this.#unite(update, known, editor);
+    this.#countUnplaced(update, editor);
+  }
+
+  /** Yjs keeps edits that follow unknown ones, and tells nobody of them. */
+  #countUnplaced(update: Uint8Array, { tenant }: Editor): void {
+    const { pendingDs, pendingStructs } = this.doc.store;
+    const bytes = (pendingStructs?.update.length ?? 0) + (pendingDs?.length ?? 0);
+    const growth = Math.min(update.length, Math.max(0, bytes - this.#unplacedBytes));
+    this.#unplacedBytes = bytes;
+    if (growth === 0) return;
+    this.#bytesMax += growth;
+    this.#context.memory.grew(this.doc, growth, tenant);
   }
 
   /** Asks the functions of design documents whether this user may write the document. Returns no promise if there are none. */
   refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined {
-    if (!this.database.hasValidation) return undefined;
-    if (!this.#stored.isTaken) this.#takeIn();
-    const edit = this.#stored.edit(this.doc);
-    assert(edit !== undefined, 'the stored state was just taken in');
-    return this.database.refusalOf(signed(edit, principal));
+    return this.database.hasValidation ? this.#judge(principal) : undefined;
+  }
+
+  async #judge(principal: Principal): Promise<TercetError | undefined> {
+    for (let attempt = 0; attempt < overtakenMax; attempt++) {
+      if (!this.#stored.isTaken) await this.#takeIn();
+      const edit = await this.#stored.edit(this.doc);
+      if (edit !== undefined) return this.database.refusalOf(signed(edit, principal));
+    }
+    throw overtaken();
   }
 
   /** Somebody may have written the document. */
-  storedChanged(): void {
-    if (this.#isLoaded && !this.#stored.isTaken) this.#takeIn();
+  async storedChanged(): Promise<void> {
+    if (!this.#isLoaded || this.#isFollowing) return;
+    this.#isFollowing = true;
+    try {
+      while (!this.doc.isDestroyed && !this.#stored.isTaken) await this.#takeIn();
+    } finally {
+      this.#isFollowing = false;
+    }
   }
 
   serve(from: string, frame: Frame): Uint8Array {
@@ -207,15 +254,23 @@ export class Page {
     this.#audience.flush();
     for (const editor of this.#editors) editor.close(code, reason);
     this.doc.destroy();
+    this.#context.memory.release();
   }
 
   async #load(): Promise<void> {
     const { clock, limits } = this.#context;
     // A page that is open elsewhere has more than the document. A slow node need not be waited for: it is never too late to join.
     await waitAtMost(clock, limits.joinMsMax, this.#others.join());
-    if (!this.#stored.isTaken) this.#takeIn();
-    else if (!this.#stored.hasAllOf(this.doc)) this.#saving.changed();
-    this.#isLoaded = true;
+    while (!this.#isLoaded && !this.doc.isDestroyed) {
+      if (this.#stored.isTaken) {
+        const edits = this.#edits;
+        const isStored = await this.#stored.hasAllOf(this.doc);
+        this.#isLoaded = true;
+        if (!this.doc.isDestroyed && (!isStored || this.#edits > edits)) this.#saving.changed();
+      } else await this.#takeIn();
+    }
+    // The document may have changed while a thread was reading it.
+    this.storedChanged().catch((error: unknown) => this.#context.onFailure(error, this));
     this.#dropLater();
   }
 
@@ -249,8 +304,32 @@ export class Page {
     this.#versionEdits = this.#edits;
   }
 
-  #takeIn(): void {
-    const isSame = this.#stored.takeIn(this.doc) === 'same';
+  /** The page may still lack something afterwards, because the document can change meanwhile. */
+  #takeIn(): Promise<void> {
+    this.#takingIn ??= this.#stored
+      .takeIn(this.doc, {
+        mustHaveRoom: () => this.#mustHaveRoom(),
+        onTaken: (isSame) => this.#tookIn(isSame),
+      })
+      .finally(() => {
+        this.#takingIn = undefined;
+      });
+    return this.#takingIn;
+  }
+
+  /** A page with changes that are not stored always has room: it needs the stored text to store them. */
+  #mustHaveRoom(): void {
+    const { opener, refusalOfMemory } = this.#context;
+    if (this.#isLoaded && !this.#saving.isDone) return;
+    const refused = refusalOfMemory(opener);
+    if (refused === undefined) return;
+    // The other editors connect again, and open the page at their own cost.
+    if (this.#isLoaded) this.#context.onIdle(this);
+    throw refused;
+  }
+
+  #tookIn(isSame: boolean): void {
+    this.#isLoaded = true;
     if (isSame) this.#storedEdits = this.#edits;
     // A page that nobody has edited is not stored, whatever its form.
     const isEdited = this.#edits > this.#storedEdits;
@@ -258,7 +337,9 @@ export class Page {
   }
 
   #edited(update: Uint8Array, origin: unknown): void {
+    const { memory, opener } = this.#context;
     this.#bytesMax += update.length;
+    memory.grew(this.doc, update.length, origin instanceof Editor ? origin.tenant : opener);
     this.#audience.edited(update, origin);
     if (origin === storedOrigin) return;
     this.#edits += 1;
@@ -284,12 +365,13 @@ export class Page {
     const { clock } = this.#context;
     for (let attempt = 0; attempt < overtakenMax; attempt++) {
       if (attempt > 0) await pause(clock, attempt * overtakenMs);
-      if (!this.#stored.isTaken) this.#takeIn();
+      if (!this.#stored.isTaken) await this.#takeIn();
+      if (this.doc.isDestroyed) return;
       if (this.#edits === this.#storedEdits && !this.#lacksVersion) return;
       this.#addVersion();
       const [edits, state] = [this.#edits, snapshot(this.doc)];
-      const edit = this.#stored.edit(this.doc);
-      assert(edit !== undefined, 'the stored state was just taken in');
+      const edit = await this.#stored.edit(this.doc);
+      if (edit === undefined) continue;
       const outcome = await this.#write(edit);
       if (outcome !== 'elsewhere' && outcome.kind === 'failed') {
         if (outcome.error.code === 'conflict') continue;
@@ -299,7 +381,7 @@ export class Page {
       this.#storedEdits = edits;
       return;
     }
-    throw failure('conflict', 'Others write the document all the time.');
+    throw overtaken();
   }
 
   /** A follower forwards plain edits to the leader. The leader itself has to write a document with attachments. */
@@ -327,7 +409,7 @@ export class Page {
 
   #dropLater(): void {
     const { clock, limits, onIdle } = this.#context;
-    if (!this.#isLoaded || !this.isIdle || this.#cancelDrop !== undefined) return;
+    if (!this.#isLoaded || this.doc.isDestroyed || !this.isIdle || this.#cancelDrop !== undefined) return;
     this.#cancelDrop = clock.after(limits.lingerMs, () => {
       this.#cancelDrop = undefined;
       if (this.isIdle) onIdle(this);
@@ -339,6 +421,10 @@ export class Page {
 function nameIn(state: { readonly user?: { readonly name?: unknown } } | undefined): string | undefined {
   const name = state?.user?.name;
   return typeof name === 'string' ? name.slice(0, nameLengthMax) : undefined;
+}
+
+function overtaken(): TercetError {
+  return failure('conflict', 'Others write the document all the time.');
 }
 
 function signed(edit: DocumentEdit, author: Principal | undefined): DocumentEdit {

@@ -6,6 +6,7 @@
 import { WebSocketServer } from 'ws';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
+import { withoutWaiting } from '../database/merge-queue.ts';
 import type { Digest } from '../document/revision.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
@@ -13,11 +14,13 @@ import { messages } from '../peers/messages.ts';
 import type { Log } from '../runtime/log.ts';
 import { waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
 import { closeCodes, Editor, EditorSocket } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
 import { closedPage, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
 import { Page } from './page.ts';
+import { MemoryShares, PageMemory } from './page-memory.ts';
 import { watchDocuments } from './watching.ts';
 
 export interface PagesContext {
@@ -27,6 +30,7 @@ export interface PagesContext {
   readonly digest: Digest;
   readonly log: Log;
   readonly documentBytesMax: number;
+  readonly memoryOfUserBytesMax: number;
   readonly peers: () => readonly string[];
   /** The name of the node that leads a database, if it has a leader that is known. */
   readonly leader: (database: string) => string | undefined;
@@ -52,6 +56,7 @@ export class Pages implements Collaboration {
   readonly #limits: LiveLimits;
   readonly #open = new Map<Database, OpenDatabase>();
   readonly #sockets: WebSocketServer;
+  readonly #shares: MemoryShares;
   #cancelBeat: (() => void) | undefined;
   #isClosing = false;
 
@@ -59,6 +64,7 @@ export class Pages implements Collaboration {
     this.#context = context;
     context.inbox.answer(messages.liveEditing, (from, bytes) => this.#serve(from, bytes));
     this.#limits = { ...liveLimits, ...context.limits };
+    this.#shares = new MemoryShares(context.memoryOfUserBytesMax);
     this.#sockets = new WebSocketServer({
       noServer: true,
       WebSocket: EditorSocket,
@@ -70,16 +76,24 @@ export class Pages implements Collaboration {
   }
 
   async join(database: Database, id: string, arriving: ArrivingEditor): Promise<void> {
-    const { holdRights, principal, request, takeOver } = arriving;
-    const page = this.#page(database, id);
+    const { holdRights, principal, request, takeOver, tenant } = arriving;
+    const page = this.#page(database, id, tenant);
     await page.loaded;
     if (this.#open.get(database)?.pages.get(id) !== page) throw stopping();
     if (page.editors.size >= this.#limits.editorsOfPageMax)
-      throw failure('service_unavailable', `${page.editors.size} people edit this document already.`);
+      throw failure('service_unavailable', `${page.editors.size} people edit this document already.`, {
+        limit: 'editorsOfPageMax',
+      });
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
       const { onDefect } = this.#context;
-      const editor = new Editor(webSocket, { page, principal: principal(), onDefect, limits: this.#limits });
+      const editor = new Editor(webSocket, {
+        page,
+        principal: principal(),
+        tenant,
+        onDefect,
+        limits: this.#limits,
+      });
       holdRights(editor);
       page.enter(editor);
     });
@@ -100,7 +114,8 @@ export class Pages implements Collaboration {
     await page.loaded;
     const answer = page.serve(from, frame);
     await page.saveNow();
-    return answer;
+    // A page that was closed meanwhile may not have stored the edits.
+    return page.doc.isDestroyed ? closedPage() : answer;
   }
 
   /** Stores all pages, and tells their editors to connect to another node. */
@@ -108,9 +123,13 @@ export class Pages implements Collaboration {
     this.#isClosing = true;
     this.#cancelBeat?.();
     const pages = this.#all();
-    const storing = pages.map((page) =>
-      page.saveNow().catch((error: unknown) => this.#tellOfFailure(error, page)),
-    );
+    const storing = pages
+      .filter(({ hasUnstored }) => hasUnstored)
+      .map((page) =>
+        withoutWaiting(`database:${page.database.name}`, () => page.saveNow()).catch((error: unknown) =>
+          this.#tellOfFailure(error, page),
+        ),
+      );
     await waitAtMost(this.#context.clock, this.#limits.closeMsMax, Promise.all(storing));
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
   }
@@ -128,12 +147,16 @@ export class Pages implements Collaboration {
     return [...this.#open.values()].flatMap(({ pages }) => [...pages.values()]);
   }
 
-  #page(database: Database, id: string): Page {
+  #page(database: Database, id: string, opener?: Tenant): Page {
     if (this.#isClosing) throw stopping();
     const known = this.#open.get(database)?.pages.get(id);
     if (known !== undefined) return known;
     if (this.#all().length >= this.#limits.pagesMax)
-      throw failure('service_unavailable', 'Too many documents are open for live editing on this node.');
+      throw failure('service_unavailable', 'Too many documents are open for live editing on this node.', {
+        limit: 'pagesMax',
+      });
+    const refused = this.#refusalOfMemory(opener);
+    if (refused !== undefined) throw refused;
     const { pages } = this.#openDatabase(database);
     const { request, ...context } = this.#context;
     const page = new Page({
@@ -141,14 +164,25 @@ export class Pages implements Collaboration {
       database,
       id,
       limits: this.#limits,
+      opener,
+      memory: new PageMemory(this.#shares),
+      refusalOfMemory: (user) => this.#refusalOfMemory(user),
       request: (peer, bytes, timeoutMs) => request(peer, messages.liveEditing.kind, bytes, { timeoutMs }),
       onFailure: (error, failed) => this.#tellOfFailure(error, failed),
-      onIdle: (idle) => this.#drop(idle, closeCodes.stopping, 'Nobody was here.'),
+      onIdle: (idle) => this.#drop(idle, closeCodes.stopping, 'The document is closed: connect again.'),
     });
     pages.set(id, page);
     // Everybody who waits for the page gets the error. The next one begins anew.
     page.loaded.catch(() => this.#drop(page, closeCodes.stopping, 'The document could not be read.'));
     return page;
+  }
+
+  /** Pages that nobody uses go first. */
+  #refusalOfMemory(user: Tenant | undefined): TercetError | undefined {
+    if (user === undefined || this.#shares.refusalFor(user) === undefined) return undefined;
+    for (const page of this.#all())
+      if (page.isSpareOf(user)) this.#drop(page, closeCodes.stopping, 'Nobody was here.');
+    return this.#shares.refusalFor(user);
   }
 
   #openDatabase(database: Database): OpenDatabase {
@@ -168,12 +202,8 @@ export class Pages implements Collaboration {
   }
 
   #storedChanged(page: Page | undefined): void {
-    try {
-      page?.storedChanged();
-    } catch (error) {
-      // The page goes on with what it has. The next change of the document tries again.
-      if (page !== undefined) this.#tellOfFailure(error, page);
-    }
+    // The page goes on with what it has. The next change of the document tries again.
+    page?.storedChanged().catch((error: unknown) => this.#tellOfFailure(error, page));
   }
 
   #drop(page: Page, code: number, reason: string): void {

@@ -35,6 +35,10 @@ export function newsIn(
   return news;
 }
 
+export function countOfPeople(update: Uint8Array): number {
+  return readVarUint(createDecoder(update));
+}
+
 export function updateOf(people: readonly Presence[]): Uint8Array {
   const encoder = createEncoder();
   writeVarUint(encoder, people.length);

@@ -1,52 +1,35 @@
 /**
- * The stored side of a page: reads what the database has, and writes what the editors made.
+ * The stored side of a page: reads what the database has, and writes what the editors made. The long work is in
+ * database/page-text.ts, and runs in a thread.
  *
  * A read adds the stored state to the page and never replaces it. So a page loses nothing when somebody else writes the
  * document, and a node may read an old replica.
- *
- * A page shows the merge of all sides of a conflict. If no merge is certain, it shows and continues one side, and the conflict stays.
  */
 
-import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, type Snapshot, snapshot } from 'yjs';
+import {
+  applyUpdate,
+  type Doc,
+  decodeSnapshot,
+  encodeSnapshot,
+  encodeStateAsUpdate,
+  type Snapshot,
+  snapshot,
+} from 'yjs';
 import type { Database } from '../database/database.ts';
-import type { AttachmentEdit, DocumentEdit, DocumentRevision } from '../database/model.ts';
-import { baseOf } from '../database/siblings.ts';
-import { canonicalJson } from '../document/canonical-json.ts';
+import { recordOf } from '../database/edited-revision.ts';
+import { beyondBudget, runJob, textWeight } from '../database/merge-queue.ts';
+import { contentBytesMax } from '../database/merge-sides.ts';
+import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
+import type { PageAndDocument } from '../database/page-text.ts';
+import type { BodyRecord } from '../database/records.ts';
 import type { AttachmentStub } from '../document/document.ts';
-import { followed, shortenLineEnds } from '../document/followed-text.ts';
-import { readJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
-import {
-  addEdits,
-  copyOf,
-  emptyText,
-  hasAllOf,
-  openState,
-  openText,
-  plainTextOf,
-  stateMember,
-  storedText,
-  type TextRevision,
-  textMember,
-  textWith,
-} from '../document/live-text.ts';
-import { certainMerge } from '../document/merged-text.ts';
-import { ancestryIn, commonAncestor } from '../document/resolve.ts';
-import { type Digest, generationOf, type Revision, revisionOf } from '../document/revision.ts';
-import { nodeOf } from '../document/revision-graph.ts';
-import { noteClashes } from '../document/text-clashes.ts';
-import {
-  guessesOf,
-  keepSources,
-  noteGuess,
-  noteShownGuess,
-  noteSources,
-  sourcesOf,
-} from '../document/text-sources.ts';
-import { editsBeyond, editsOfAll } from '../document/text-states.ts';
+import { encodeGraph } from '../document/graph-codec.ts';
+import { includes, storedText } from '../document/live-text.ts';
+import { commonAncestor } from '../document/resolve.ts';
+import type { Revision } from '../document/revision.ts';
+import { emptyGraph, indexOfRevision } from '../document/revision-graph.ts';
 import { failure } from '../errors.ts';
-
-const depthMax = Number.MAX_SAFE_INTEGER;
+import type { Tenant } from '../runtime/time-slices.ts';
 
 /** Marks changes of a page that came from its stored document. */
 export const storedOrigin = 'stored';
@@ -54,14 +37,7 @@ export const storedOrigin = 'stored';
 export interface StoredTextContext {
   readonly database: Database;
   readonly id: string;
-  readonly digest: Digest;
   readonly documentBytesMax: number;
-}
-
-interface Side {
-  readonly revision: Revision;
-  readonly body: JsonObject;
-  readonly attachments: readonly AttachmentStub[];
 }
 
 /** The stored part of a page. */
@@ -72,8 +48,16 @@ export interface Taken {
   readonly state?: Snapshot | undefined;
 }
 
+interface Taking {
+  /** Throws when the page may not grow. */
+  readonly mustHaveRoom: () => void;
+  /** Called before anybody can edit the page again. @param isSame false if the page has more than the document */
+  readonly onTaken: (isSame: boolean) => void;
+}
+
 export class StoredText {
   readonly #context: StoredTextContext;
+  readonly #tenant: Tenant;
   #taken: Taken | undefined;
   /** The leaves whose text the page has. Undefined while only another node knows which sides of a conflict these are. */
   #shown: readonly Revision[] | undefined;
@@ -82,6 +66,7 @@ export class StoredText {
 
   constructor(context: StoredTextContext) {
     this.#context = context;
+    this.#tenant = `database:${context.database.name}`;
   }
 
   get taken(): Taken {
@@ -97,7 +82,10 @@ export class StoredText {
 
   /** Whether the page has the changes of this revision. */
   shows(revision: Revision): boolean {
-    return this.#shown?.some((leaf) => this.#descends({ leaf, from: revision })) === true;
+    const { database, id } = this.#context;
+    const graph = database.preview((turn) => turn.head(id)?.graph);
+    if (graph === undefined) return false;
+    return this.#shown?.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision) === true;
   }
 
   /** Whether the page has everything that is stored now. */
@@ -110,47 +98,67 @@ export class StoredText {
   }
 
   /** Whether the document has every edit of the page. */
-  hasAllOf(doc: Doc): boolean {
-    const [winner, ...others] = this.#sides();
-    const stored = winner && openState(winner.body);
-    return others.length === 0 && stored !== undefined && hasAllOf(stored, doc);
+  async hasAllOf(doc: Doc): Promise<boolean> {
+    const { database, id } = this.#context;
+    const found = database.read(id, { conflicts: true });
+    if (found.kind !== 'found' || (found.document.conflicts ?? []).length > 0) return false;
+    const input = { body: found.document.body, page: encodeStateAsUpdate(doc) };
+    const weight = (input.body.length + input.page.length) * textWeight;
+    return runJob({ tenant: this.#tenant, name: 'hasPage', read: () => ({ input, weight }) });
   }
 
-  /** Adds what is stored to the page. Returns whether the page then has more than the document. */
-  takeIn(doc: Doc): 'same' | 'more' {
-    const sides = this.#sides();
-    const merged = sides.length > 1 ? this.#merged(sides) : undefined;
-    const isApart = sides.length > 1 && merged === undefined;
-    const live = isApart ? [this.#ownSide(sides, doc)] : sides;
-    const leaves = live.length > 0 ? live : this.#tombstones();
-    const stored = this.#textOf(leaves, doc, { isApart, merged });
-    this.#show(leaves.map(({ revision }) => revision));
-    // A text that comes from the editors of this page has the line ends that they want.
-    if (!hasAllOf(doc, stored)) shortenLineEnds(stored);
-    this.#taken = { revisions: sides.map(({ revision }) => revision).join(), state: snapshot(stored) };
-    applyUpdate(doc, encodeStateAsUpdate(stored, encodeStateVector(doc)), storedOrigin);
-    const isSame = sides.length < 2 && hasAllOf(stored, doc);
-    stored.destroy();
-    return isSame ? 'same' : 'more';
+  /** Adds what is stored to the page. Adds nothing if the page is closed meanwhile, or has come to other revisions. */
+  async takeIn(doc: Doc, { mustHaveRoom, onTaken }: Taking): Promise<void> {
+    const needed: Revision[] = [];
+    let taken = this.#taken;
+    const read = () => {
+      taken = this.#taken;
+      return this.#read(doc, needed);
+    };
+    for (;;) {
+      const result = await runJob({ tenant: this.#tenant, name: 'storedEdits', read });
+      if (taken !== this.#taken || doc.isDestroyed) return;
+      if (result.kind === 'needs') {
+        needed.push(...this.#withOlder(result.revisions, needed.length));
+        continue;
+      }
+      mustHaveRoom();
+      // Making room may have closed this page.
+      if (doc.isDestroyed) return;
+      const state = decodeSnapshot(result.state);
+      this.#show(result.shown);
+      this.#taken = { revisions: result.sides.join(), state };
+      applyUpdate(doc, result.update, storedOrigin);
+      onTaken(result.sides.length < 2 && includes(state, snapshot(doc)));
+      return;
+    }
   }
 
-  /** An edit that stores the state of the page. Undefined when the page has not taken in all that is stored. */
-  edit(doc: Doc): DocumentEdit | undefined {
+  /** An edit that stores the present state of the page. Undefined when the page has not taken in all that is stored. */
+  async edit(doc: Doc): Promise<DocumentEdit | undefined> {
     const { documentBytesMax, id } = this.#context;
-    const sides = this.#sides();
-    if (this.#taken?.revisions !== sides.map(({ revision }) => revision).join()) return undefined;
-    const shown = sides.filter(({ revision }) => this.#shown?.includes(revision));
-    const [base] = shown;
-    const body = Buffer.from(canonicalJson({ ...base?.body, ...storedText(doc) }, depthMax));
+    if (!this.isTaken) return undefined;
+    const { graph, records } = this.#contents([]);
+    const isShown = new Set(this.#shown);
+    const shown = graph.leaves
+      .filter(({ deleted, revision }) => !deleted && isShown.has(revision))
+      .map(({ revision }) => revision);
+    const input = { sides: shown.map((revision) => records.get(revision)!), text: storedText(doc) };
+    const weight = input.sides.reduce((sum, { body }) => sum + body.length, input.text.yjs.length);
+    const { areMergeable, body } = await runJob({
+      tenant: this.#tenant,
+      name: 'pageBody',
+      read: () => ({ input, weight }),
+    });
     if (body.length > documentBytesMax)
       throw failure('document_too_large', `The text of ${JSON.stringify(id)} is too long to be stored.`);
     return {
       id,
-      base: base?.revision,
+      base: shown[0],
       deleted: false,
       body,
-      attachments: (base?.attachments ?? []).map(kept),
-      ...(areMergeable(shown) && { sides: shown.map(({ revision }) => revision) }),
+      attachments: (input.sides[0]?.attachments ?? []).map(kept),
+      ...(areMergeable && { sides: shown }),
     };
   }
 
@@ -164,148 +172,56 @@ export class StoredText {
     if (leaves.length === 1) [this.#own] = leaves;
   }
 
-  /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
-  #textOf(
-    leaves: readonly Side[],
-    page: Doc,
-    { isApart, merged }: { readonly isApart: boolean; readonly merged: Doc | undefined },
-  ): Doc {
-    const { digest } = this.#context;
-    const { state } = this.taken;
-    const text = merged ?? this.#united(leaves);
-    const states = leaves.flatMap(({ body }) => openState(body) ?? []);
-    const former = state !== undefined && this.#isContinuedBy(leaves) ? copyOf(page, state) : undefined;
-    const origins = former === undefined ? states : [former, ...states];
-    const known = editsOfAll(origins.map((each) => snapshot(each)));
-    const guesses = new Set(origins.flatMap((each) => [...guessesOf(each)]));
-    const stored = former === undefined ? text : followed(former, { text, states: () => states }, digest);
-    const edits = editsBeyond(snapshot(stored), known);
-    // A merge has noted its own guess.
-    noteGuess(stored, merged === undefined ? known : editsOfAll([known, snapshot(merged)]), digest);
-    if (edits !== undefined && [...guessesOf(stored)].some((key) => !guesses.has(key)))
-      noteShownGuess(stored, { edits, revisions: leaves.map(({ revision }) => revision) }, digest);
-    if (isApart) keepSources(stored, sourcesOf(text));
-    noteSources(stored, sourcesOf(text), digest);
-    return stored;
+  #read(doc: Doc, needed: readonly Revision[]): { readonly input: PageAndDocument; readonly weight: number } {
+    const { database } = this.#context;
+    const { bytes, graph, records } = this.#contents(needed);
+    const { revisions, state } = this.taken;
+    const resolver = database.preview((turn) => turn.leaderless?.resolver) ?? database.resolver();
+    const input = {
+      page: encodeStateAsUpdate(doc),
+      taken: revisions === '' ? [] : (revisions.split(',') as Revision[]),
+      takenState: state && encodeSnapshot(state),
+      own: this.#own,
+      graph: graph === emptyGraph ? undefined : encodeGraph(graph),
+      records,
+      isLastWriteWins: resolver === 'last-write-wins',
+    };
+    return {
+      input,
+      weight: (bytes + input.page.length) * textWeight + graph.nodes.length * graph.leaves.length,
+    };
   }
 
-  /** The side on which the editors are; the winner for a page that has just opened. */
-  #ownSide(sides: readonly Side[], page: Doc): Side {
-    const [own, { state }] = [this.#own, this.taken];
-    const text = state && textWith(page, state);
-    const isOwn = ({ body, revision }: Side) =>
-      own === undefined ? plainTextOf(body) === text : this.#descends({ leaf: revision, from: own });
-    return sides.find(isOwn) ?? sides[0]!;
-  }
-
-  #descends({ from, leaf }: Readonly<Record<'from' | 'leaf', Revision>>): boolean {
+  /** The contents of the live leaves, or else of the tombstones. Ancestors that do not fit beside them count as compacted. */
+  #contents(ancestors: readonly Revision[]) {
     const { database, id } = this.#context;
     return database.preview((turn) => {
-      const graph = turn.head(id)?.graph;
-      return graph !== undefined && commonAncestor(graph, [from, leaf]) === from;
+      const head = turn.head(id);
+      const graph = head?.graph ?? emptyGraph;
+      const records = new Map<Revision, BodyRecord | undefined>();
+      let bytes = 0;
+      const add = (revision: Revision) => {
+        if (records.has(revision)) return;
+        const record = head && bytes <= contentBytesMax ? recordOf(turn, head, revision) : undefined;
+        bytes += record?.body.length ?? 0;
+        records.set(revision, record && { attachments: record.attachments, body: record.body });
+      };
+      for (const { deleted, revision } of graph.leaves) if (deleted === head?.deleted) add(revision);
+      if (bytes > contentBytesMax) throw beyondBudget('mergeHeapMegabytesMax');
+      for (const revision of ancestors) add(revision);
+      return { bytes, graph, records };
     });
   }
 
-  /** The text of a conflict. Undefined where the rule `text` gives up. */
-  #merged(sides: readonly Side[]): Doc | undefined {
-    const { database, digest, id } = this.#context;
-    const live = sides.map(({ revision }) => revision);
-    return database.preview((turn) => {
-      const base = baseOf(turn, turn.head(id)!, live);
-      const before = base.kind === 'known' ? (readJsonText(base.body) as JsonObject) : {};
-      return certainMerge(
-        sides.map(({ body }) => body),
-        before,
-        digest,
-        ancestryIn(base),
-        live,
-      );
-    });
-  }
-
-  /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the page once. */
-  #united(leaves: readonly Side[]): Doc {
-    const { digest } = this.#context;
-    const all = emptyText();
-    const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
-    for (const leaf of leaves) {
-      const [before, text] = [snapshot(all), openText(leaf, sources)];
-      addEdits(all, text);
-      noteClashes(all, [before, snapshot(text)], digest);
-    }
-    return all;
-  }
-
-  /**
-   * Whether these leaves were made of the revisions that the page has taken in. The leaves of an old replica were not. Nor is a
-   * merge by last-write-wins, which drops words that nobody has deleted.
-   */
-  #isContinuedBy(leaves: readonly Side[]): boolean {
+  /** A text without a state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
+  #withOlder(revisions: readonly Revision[], count: number): readonly Revision[] {
     const { database, id } = this.#context;
-    if (this.taken.revisions === '') return true;
-    const taken = this.taken.revisions.split(',') as Revision[];
-    return database.preview((turn) => {
-      const graph = turn.head(id)?.graph;
-      if (graph === undefined || taken.some((revision) => nodeOf(graph, revision) === undefined))
-        return false;
-      const isMerged = graph.nodes.some(
-        ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(taken[0]!),
-      );
-      if (isMerged && (turn.leaderless?.resolver ?? database.resolver()) === 'last-write-wins') return false;
-      return taken.some((former) =>
-        leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
-      );
-    });
+    const { nodes } = database.preview((turn) => turn.head(id)?.graph) ?? emptyGraph;
+    const from = indexOfRevision(nodes, revisions[0]!) + 1;
+    return [...revisions, ...nodes.slice(from, from + count).map(({ revision }) => revision)];
   }
-
-  /** The leaves that are not deleted, the winner first. */
-  #sides(): readonly Side[] {
-    const { database, id } = this.#context;
-    const found = database.read(id, { conflicts: true });
-    if (found.kind !== 'found') return [];
-    const { conflicts = [] } = found.document;
-    const others = conflicts.flatMap((revision) => {
-      const other = database.read(id, { revision });
-      return other.kind === 'found' ? [other.document] : [];
-    });
-    return [found.document, ...others].map(sideOf);
-  }
-
-  /** A deletion takes away the text that there was. What others type at the same time stays. */
-  #tombstones(): readonly Side[] {
-    const { database, id } = this.#context;
-    return database
-      .readOpenRevisions(id, 'all')
-      .flatMap((leaf) => (leaf.kind === 'found' ? [sideOf(leaf.document)] : []));
-  }
-
-  #parentOf(revision: Revision): TextRevision | undefined {
-    const { database, id } = this.#context;
-    const found = database.read(id, { revision, path: true });
-    if (found.kind !== 'found' || found.document.path === undefined) return undefined;
-    const { ids, start } = found.document.path;
-    if (ids[1] === undefined) return undefined;
-    const parent = database.read(id, { revision: revisionOf(start - 1, ids[1]) });
-    return parent.kind === 'found' ? sideOf(parent.document) : undefined;
-  }
-}
-
-function sideOf({ attachments, body, revision }: DocumentRevision): Side {
-  return { attachments, body: readJsonText(body) as JsonObject, revision };
 }
 
 function kept({ digest, name }: AttachmentStub): AttachmentEdit {
   return { kind: 'keep', name, digest };
-}
-
-/** Whether there are several sides, which differ in their texts alone. */
-function areMergeable(sides: readonly Side[]): boolean {
-  return sides.length > 1 && new Set(sides.map(besideText)).size === 1;
-}
-
-function besideText({ attachments, body }: Side): string {
-  const others = Object.fromEntries(
-    Object.entries(body).filter(([name]) => name !== textMember && name !== stateMember),
-  );
-  return canonicalJson([others, attachments.map(({ blob, name }) => [name, blob])], depthMax);
 }

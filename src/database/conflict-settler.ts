@@ -192,11 +192,10 @@ export class ConflictSettler {
       const result = await runJob({
         tenant: `database:${this.#context.name}`,
         name: 'settleSides',
-        weight: weightOf(sides),
         signal: this.#stopping.signal,
-        input: () => {
+        read: () => {
           begunMs = performance.now();
-          return sides;
+          return { input: sides, weight: weightOf(sides) };
         },
       });
       if (result.kind === 'needs')

@@ -48,20 +48,18 @@ export async function explainConflict(
   id: string,
   tenant: Tenant,
 ): Promise<ExplainedConflict | undefined> {
-  const weight = weightOf(findSides(context, id));
   let conflict: Found['conflict'] | undefined;
-  // The sides are read again at the job's turn, so that waiting requests do not keep them in memory.
-  const input = () => {
+  const read = () => {
     const found = findSides(context, id);
     conflict = found?.conflict;
-    return found?.compared ?? { ancestor: undefined, sides: [] };
+    const input = found?.compared ?? { ancestor: undefined, sides: [] };
+    return { input, weight: weightOf(input) };
   };
-  const differences = await runJob({ tenant, name: 'showDifferences', weight, input });
+  const differences = await runJob({ tenant, name: 'showDifferences', read });
   return conflict && { ...conflict, differences };
 }
 
-function weightOf(found: Found | undefined): number {
-  const { ancestor, sides = [] } = found?.compared ?? {};
+function weightOf({ ancestor, sides }: ComparedSides): number {
   return [...sides, ...(ancestor ? [ancestor] : [])].reduce(
     (sum, { attachments, body }) => sum + body.length + attachments.length * 100,
     0,

@@ -3,7 +3,9 @@
 import { withState } from '../document/live-text.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { settleSides } from './merge-sides.ts';
+import { hasPage, pageBody, storedEdits } from './page-text.ts';
 import { showDifferences } from './shown-differences.ts';
+import { showTextHistory } from './text-history.ts';
 
 /** An edit of a text, and the body that it replaces. */
 export interface TextEdit {
@@ -14,6 +16,10 @@ export interface TextEdit {
 }
 
 const jobs = {
+  hasPage,
+  pageBody,
+  storedEdits,
+  showTextHistory,
   settleSides,
   showDifferences,
   withState: ({ always, before, edited, writer }: TextEdit) =>

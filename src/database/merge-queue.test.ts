@@ -8,7 +8,7 @@ import { Thread, ThreadEnded } from '../runtime/thread.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import { Databases } from './databases.ts';
-import { runJob } from './merge-queue.ts';
+import { runJob, withoutWaiting } from './merge-queue.ts';
 import { arrival, bodyValue, edit, judgeAtOnce } from './test-database.ts';
 
 afterEach(() => vi.restoreAllMocks());
@@ -49,15 +49,30 @@ function exceedBudget() {
 
 it('lets tenants take turns', async () => {
   const order: string[] = [];
-  const run = (tenant: Tenant) => {
-    const input = () => {
-      order.push(tenant);
-      return { ancestor: undefined, sides: [] };
-    };
-    return runJob({ tenant, name: 'showDifferences', weight: 100_000, input });
+  const run = async (tenant: Tenant) => {
+    const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
+    await runJob({ tenant, name: 'showDifferences', read });
+    order.push(tenant);
   };
   await Promise.all((['user:a', 'user:a', 'user:a', 'user:b'] as const).map(run));
   expect(order).toEqual(['user:a', 'user:b', 'user:a', 'user:a']);
+});
+
+it('does the jobs of a tenant that cannot wait in place, while the thread is busy', async () => {
+  let finish = (_answer: string) => {};
+  const busy = new Promise((resolve) => {
+    finish = resolve;
+  });
+  const asking = vi.spyOn(Thread.prototype, 'ask').mockReturnValue(busy);
+  const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
+  const run = (tenant: Tenant) => runJob({ tenant, name: 'showDifferences', read });
+  const [slow, waiting] = [run('user:a'), run('user:b')];
+  await vi.waitUntil(() => asking.mock.calls.length > 0);
+  await withoutWaiting('user:b', async () => {
+    expect(await Promise.all([waiting, run('user:b')])).toEqual(Array(2).fill('{"differences":[]}'));
+  });
+  finish('done');
+  expect(await slow).toBe('done');
 });
 
 it('keeps a conflict whose merge exceeds the budget, tells of it, and does not try again after an edit', async () => {

@@ -23,9 +23,8 @@ const idleMs = 30_000;
 export interface JobOrder<Name extends JobName> {
   readonly tenant: Tenant;
   readonly name: Name;
-  readonly weight: number;
-  /** Called when it is the job's turn, so that a waiting job need not keep its documents in memory. */
-  readonly input: () => InputOf<Name>;
+  /** Called again when it is the job's turn at a thread, so that a waiting job need not keep its documents in memory. */
+  readonly read: () => { readonly input: InputOf<Name>; readonly weight: number };
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -70,14 +69,14 @@ class Lane {
     this.#idleTimer = setTimeout(() => this.#endThread(), idleMs).unref();
   }
 
-  async #ask<Name extends JobName>({ input, name }: JobOrder<Name>): Promise<ResultOf<Name>> {
+  async #ask<Name extends JobName>({ name, read }: JobOrder<Name>): Promise<ResultOf<Name>> {
     this.#thread ??= new Thread({
       module: new URL('./merge-thread', import.meta.url),
       data: undefined,
       heapMegabytesMax: limits.mergeHeapMegabytesMax,
     });
     try {
-      return await this.#thread.ask({ name, input: input() }, limits.mergeTimeMsMax);
+      return await this.#thread.ask({ name, input: read().input }, limits.mergeTimeMsMax);
     } catch (error) {
       if (!(error instanceof ThreadEnded)) throw error;
       if (error.isTooSlow) throw beyondBudget('mergeTimeMsMax');
@@ -94,12 +93,49 @@ class Lane {
 
 const [light, heavy] = [new Lane(), new Lane()];
 
+/** The jobs that are at a thread or wait for one, and that {@link withoutWaiting} may take away from there. */
+const movable = new Map<AbortController, Tenant>();
+const hurried = new Set<{ readonly tenant: Tenant }>();
+
 /** @throws TercetError for which {@link isBeyondBudget} holds; the reason of the signal */
 export async function runJob<Name extends JobName>(order: JobOrder<Name>): Promise<ResultOf<Name>> {
-  const { input, name, tenant, weight } = order;
-  if (weight > inPlaceWeightMax) return (weight > lightWeightMax ? heavy : light).run(order);
+  const { name, read, signal, tenant } = order;
   await yieldIfDue(tenant);
-  return doJob({ name, input: input() });
+  const { input, weight } = read();
+  if (weight <= inPlaceWeightMax) return doJob({ name, input });
+  const lane = weight > lightWeightMax ? heavy : light;
+  if (signal !== undefined) return lane.run(order);
+  return [...hurried].some((each) => each.tenant === tenant)
+    ? doJob({ name, input })
+    : runMovable(lane, order);
+}
+
+async function runMovable<Name extends JobName>(lane: Lane, order: JobOrder<Name>): Promise<ResultOf<Name>> {
+  const moving = new AbortController();
+  movable.set(moving, order.tenant);
+  try {
+    return await lane.run({ ...order, signal: moving.signal });
+  } catch (error) {
+    if (!moving.signal.aborted) throw error;
+    return doJob({ name: order.name, input: order.read().input });
+  } finally {
+    movable.delete(moving);
+  }
+}
+
+/**
+ * During `work`, the tenant's jobs without a signal run in place. A node that stops has only seconds to store what people have
+ * typed, and cannot wait for somebody else's merge.
+ */
+export async function withoutWaiting(tenant: Tenant, work: () => Promise<void>): Promise<void> {
+  const hurry = { tenant };
+  hurried.add(hurry);
+  for (const [moving, owner] of movable) if (owner === tenant) moving.abort();
+  try {
+    await work();
+  } finally {
+    hurried.delete(hurry);
+  }
 }
 
 export function beyondBudget(limit: 'mergeTimeMsMax' | 'mergeHeapMegabytesMax'): TercetError {

@@ -12,7 +12,7 @@ import { digest128 } from '../runtime/digest.ts';
 import type { BodyRecord, Head } from './records.ts';
 
 /** The sides and their ancestors are in memory together. */
-const bytesMax = 64_000_000;
+export const contentBytesMax = 64_000_000;
 
 export interface Sides {
   readonly rule: 'merge' | 'text';
@@ -42,7 +42,7 @@ export function gatherSides(
   for (const revision of needed) {
     const record = recordOf(revision);
     bytes += record === undefined ? 0 : bytesOf(record);
-    if (bytes > bytesMax) return undefined;
+    if (bytes > contentBytesMax) return undefined;
     ancestors.set(revision, record && { attachments: record.attachments, body: record.body });
   }
   return {

@@ -76,7 +76,11 @@ export class TextStates {
   async #make(edit: TextEdit): Promise<Made> {
     try {
       const tenant = `database:${this.#database}` as const;
-      return await runJob({ tenant, name: 'withState', weight: weightOf(edit), input: () => edit });
+      return await runJob({
+        tenant,
+        name: 'withState',
+        read: () => ({ input: edit, weight: weightOf(edit) }),
+      });
     } catch (error) {
       if (!isBeyondBudget(error)) throw error;
       this.refusal = error;

@@ -204,7 +204,7 @@ export function hasAllOf(doc: Doc, other: Doc): boolean {
   return includes(snapshot(doc), snapshot(other));
 }
 
-function includes(all: Snapshot, some: Snapshot): boolean {
+export function includes(all: Snapshot, some: Snapshot): boolean {
   for (const [client, clock] of some.sv) if ((all.sv.get(client) ?? 0) < clock) return false;
   return equalDeleteSets(all.ds, mergeDeleteSets([all.ds, some.ds]));
 }

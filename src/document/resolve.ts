@@ -331,9 +331,5 @@ function parsed(body: Uint8Array): JsonObject {
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {
-  let at = a.length;
-  if (at !== b.length) return false;
-  // A callback for each byte would take a tenth of a second for the largest bodies.
-  while (at > 0 && a[at - 1] === b[at - 1]) at--;
-  return at === 0;
+  return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }

@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
 import type { TercetError } from '../errors.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from './services.ts';
 
 /** A connection on which a client wants to edit a document together with others. */
@@ -11,6 +12,8 @@ export interface ArrivingEditor {
   readonly request: IncomingMessage;
   /** Gives the connection away, with the bytes that came behind the request. */
   readonly takeOver: () => { readonly socket: Duplex; readonly head: Buffer };
+  /** Who pays for the editor's time and memory. */
+  readonly tenant: Tenant;
   /** Names the user as he is now. */
   readonly principal: () => Principal;
   /** Makes the editor hear what becomes of its rights. */

@@ -333,3 +333,39 @@ describe('limits', () => {
     expect(await closed(editor)).toMatchObject({ code });
   });
 });
+
+describe('the memory of one user', () => {
+  const text = 'x'.repeat(60_000);
+
+  it('has room for no further document until he leaves one', async () => {
+    const { app, edit, pages } = await open({ memoryOfUserBytesMax: 100_000, limits: { lingerMs: 600_000 } });
+    for (const id of ['a', 'b', 'c']) await app.request('PUT', `/pages/${id}`, { text });
+    const [a, b] = [edit('a'), edit('b')];
+    await expect.poll(() => a.read() === text && b.read() === text).toBe(true);
+    const c = edit('c');
+    await new Promise((resolve) => c.provider.once('connection-error', resolve));
+    expect(pages.figures().pages).toBe(2);
+    a.close();
+    await expect.poll(() => c.read() === text, { timeout: 10_000 }).toBe(true);
+  });
+
+  it('counts a document once, however many of his editors have it open', async () => {
+    const { app, edit } = await open({ memoryOfUserBytesMax: 100_000 });
+    await app.request('PUT', '/pages/home', { text });
+    const crowd = Array.from({ length: 8 }, () => edit('home'));
+    for (const editor of crowd) editor.text.insert(0, '!');
+    await expect.poll(() => crowd.every((editor) => editor.read().length === text.length + 8)).toBe(true);
+  });
+
+  it('counts what he types', async () => {
+    const { edit } = await open({ memoryOfUserBytesMax: 50_000 });
+    const editor = edit('home');
+    await expect.poll(() => editor.provider.synced).toBe(true);
+    const closed = new Promise((resolve) => editor.provider.once('connection-close', resolve));
+    for (const more of [text, '!']) editor.text.insert(0, more);
+    expect(await closed).toMatchObject({
+      code: 4413,
+      reason: expect.stringContaining('liveMemoryOfUserBytesMax'),
+    });
+  });
+});

@@ -35,6 +35,7 @@ export function openPages(databases: Databases, changes: Partial<PagesContext> =
     digest: digest128,
     log: { info: () => {}, warn: (_fields, message) => warnings.push(message), error: () => {} },
     documentBytesMax: 1_000_000,
+    memoryOfUserBytesMax: 128_000_000,
     peers: () => [],
     leader: () => undefined,
     request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'no peers')),

@@ -1,5 +1,8 @@
+import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
 import { type Harness, openHarness, type TestNode } from './harness.ts';
+import { openEditor } from './live-editors.ts';
 import { holdMsMax, type MainThreadProbe, openMainThreadProbe, probeMissing } from './main-thread.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 
@@ -72,6 +75,43 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
     });
     await expectNoHold(() => settleBy('merge', 'fields'));
     expect((await send('GET', 'fields/plan')).json.in).toMatchObject({ a: 1, b: 2, f7: 7 });
+  });
+
+  test('while an editor opens a conflict of long texts', async () => {
+    await createDatabase([node], 'opened', 'strategy=multi-leader');
+    const text = textOf(30_000);
+    await makeConflict('opened', { text }, [{ text: `first\n${text}` }, { text: `${text}last\n` }]);
+    await expectNoHold(async () => {
+      const editor = openEditor(node.url, 'opened', 'plan');
+      await expect.poll(() => editor.read() === `first\n${text}last\n`, { timeout: 50_000 }).toBe(true);
+      editor.close();
+    });
+  });
+
+  test('while a client reads the history of a long text', async () => {
+    await createDatabase([node], 'history', 'strategy=multi-leader&resolver=text');
+    await send('PUT', 'history/plan', { text: textOf(40_000) });
+    const { yjs } = (await send('GET', 'history/plan')).json;
+    await createDatabase([node], 'copied', 'strategy=multi-leader');
+    await send('PUT', 'copied/plan', { text: textOf(40_000, 'ab'), yjs });
+    await expectNoHold(async () => expect((await send('GET', 'copied/_collaborate/plan')).status).toBe(200));
+  });
+
+  test('while an editor sends very many messages', async () => {
+    await createDatabase([node], 'flood', 'strategy=multi-leader');
+    await send('PUT', 'flood/plan', { text: textOf(2_000) });
+    const socket = new WebSocket(`${node.url.replace('http', 'ws')}/flood/_collaborate/plan`);
+    let answers = 0;
+    socket.on('message', () => answers++);
+    await once(socket, 'open');
+    const askForAll = Uint8Array.of(0, 0, 1, 0);
+    await expectNoHold(async () => {
+      for (let sent = 0; sent < 3_000; sent++) socket.send(askForAll);
+      await expect
+        .poll(() => answers > 3_000 || socket.readyState === socket.CLOSED, { timeout: 50_000 })
+        .toBe(true);
+    });
+    socket.terminate();
   });
 
   test('while a client writes over a long text with a state', async () => {

@@ -12,23 +12,18 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
+import { runJob, textWeight } from '../../database/merge-queue.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { readJsonText } from '../../document/json-text.ts';
-import { changesBetween, textAt, type Version, versionsOf } from '../../document/live-history.ts';
-import { openBody } from '../../document/live-text.ts';
-import { clashesOf } from '../../document/text-clashes.ts';
 import { failure } from '../../errors.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { JsonObject } from '../../services/services.ts';
 import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
+import { sendBytes, sendJson } from '../exchange/respond.ts';
 import { count } from '../input/query.ts';
 import { documentHooks } from '../request/gate.ts';
 
 export async function collaborate(exchange: Exchange, database: Database): Promise<void> {
   const { takeOver } = exchange;
   const id = editedId(exchange, database);
-  if (takeOver === undefined) showHistory(exchange, database, id);
+  if (takeOver === undefined) await showHistory(exchange, database, id);
   else await join(exchange, database, { id, takeOver });
 }
 
@@ -61,6 +56,7 @@ async function join(
     principal: () => exchange.principal,
     request,
     takeOver,
+    tenant: exchange.tenant,
     holdRights: (editor) => {
       if (exchange.grant !== undefined) exchange.grant.holder = editor;
     },
@@ -79,30 +75,19 @@ function mustBelong({ services }: Exchange): void {
 
 // --- history
 
-function showHistory(exchange: Exchange, database: Database, id: string): void {
-  const { query } = exchange;
-  const found = database.read(id);
-  if (found.kind !== 'found') throw failure('not_found', found.kind);
-  const { body, revision: rev } = found.document;
-  const doc = openBody(readJsonText(body) as JsonObject, digest128);
-  const versions = versionsOf(doc);
-  const to = count(query, 'version');
-  if (to === undefined) {
-    const clashes = [...clashesOf(doc)].map(([key, { sides }]) => ({ key, sides }));
-    sendJson(exchange, 200, { id, rev, versions: versions.map(shownVersion), clashes });
-    return;
-  }
-  const from = count(query, 'since');
-  const version = versions[to - 1];
-  if (version === undefined || (from ?? 0) > to)
-    throw failure('not_found', `The text has ${versions.length} versions; \`since\` is an earlier one.`);
-  sendJson(exchange, 200, {
-    ...shownVersion(version, to - 1),
-    text: textAt(doc, to),
-    ...(from !== undefined && { since: from, changes: changesBetween(doc, from, to) }),
-  });
-}
-
-function shownVersion({ by, timeMs }: Version, index: number): object {
-  return { version: index + 1, ...(timeMs !== undefined && { time: new Date(timeMs).toISOString() }), by };
+async function showHistory(exchange: Exchange, database: Database, id: string): Promise<void> {
+  const { query, tenant } = exchange;
+  const read = () => {
+    const found = database.read(id);
+    if (found.kind !== 'found') throw failure('not_found', found.kind);
+    const { body, revision: rev } = found.document;
+    const to = count(query, 'version');
+    const from = to === undefined ? undefined : count(query, 'since');
+    return { input: { id, rev, body, to, from }, weight: body.length * textWeight };
+  };
+  const history = await runJob({ tenant, name: 'showTextHistory', read });
+  if (history.kind === 'no_such_version')
+    throw failure('not_found', `The text has ${history.versions} versions; \`since\` is an earlier one.`);
+  const { buffer, byteOffset, length } = history.json;
+  sendBytes(exchange, 200, 'application/json', Buffer.from(buffer, byteOffset, length));
 }
