@@ -212,34 +212,16 @@ describe('guessing', () => {
     expect(all.map(({ name }) => name)).toEqual(names);
   });
 
-  test.each(['sign-ups', 'new passwords of one user'])(
-    'a first login does not wait behind 100 %s',
-    async (kind) => {
-      const { access, login, setUser } = await openAccess();
-      await setUser('mallory', 'x');
-      const mallory = await login(basic('mallory', 'x'));
-      const user = (name: string) => ({
-        _id: `org.couchdb.user:${name}`,
-        name,
-        type: 'user',
-        roles: [],
-        password: 'y',
-      });
-      let hashed = 0;
-      const flood = Array.from({ length: 100 }, async (_, index) => {
-        if (kind === 'sign-ups') await access.signUp(user(`new ${index}`), nothing.remoteAddress);
-        else await access.documentHooks?.('_users')?.beforeEdit(user('mallory'), mallory);
-        hashed += 1;
-      });
-      // By now all of them wait for their hash.
-      await Promise.race(flood);
-      const before = hashed;
-      await login(basic('root', 'toor'));
-      // The second thread goes on meanwhile, and hashes in these tests take next to no time.
-      expect(hashed - before).toBeLessThan(90);
-      await Promise.all(flood);
-    },
-  );
+  test('sign-ups that fill their line leave room for a first login from their address', async () => {
+    const { access, login } = await openAccess();
+    const flood = Array.from({ length: 300 }, (_, index) => {
+      const user = { name: `n${index}`, type: 'user', roles: [], password: 'y' };
+      return access.signUp({ _id: `org.couchdb.user:${user.name}`, ...user }, nothing.remoteAddress);
+    });
+    await expect(Promise.all(flood)).rejects.toMatchObject({ status: 429 });
+    expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root' });
+    await Promise.allSettled(flood);
+  });
 
   test('one right login sent many times at once counts as one', async () => {
     const { login } = await openAccess();

@@ -115,9 +115,6 @@ export class ClientGone extends Error {
   override readonly name = 'ClientGone';
 }
 
-/** One reason for all signals. A new one costs a stack trace, and thousands of clients may leave at the same moment. */
-const answerOver = new DOMException('This operation was aborted', 'AbortError');
-
 const nothingAsked: WriteOptions = {};
 
 const nobodyYet: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
@@ -211,8 +208,8 @@ export class Exchange {
     if (this.#abort === undefined) {
       const abort = new AbortController();
       this.#abort = abort;
-      if (this.response.destroyed) abort.abort(answerOver);
-      else this.response.once('close', () => abort.abort(answerOver));
+      if (this.response.destroyed) abort.abort();
+      else this.response.once('close', () => abort.abort());
     }
     return this.#abort.signal;
   }
