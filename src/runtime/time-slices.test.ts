@@ -26,7 +26,7 @@ const crowds = fc.array(
 /** Keeps the tenants busy while `watch` runs. Returns the time that each one got. */
 async function whileBusy(
   crowd: readonly { readonly jobs: number; readonly stepMs: number }[],
-  watch: () => Promise<void>,
+  watch: (usedMs: number[]) => Promise<void>,
 ): Promise<number[]> {
   const usedMs = crowd.map(() => 0);
   let isOver = false;
@@ -40,7 +40,7 @@ async function whileBusy(
   const running = crowd.flatMap(({ jobs, stepMs }, place) =>
     Array.from({ length: jobs }, () => runInSlices(`user:${place}`, steps(place, stepMs))),
   );
-  await watch();
+  await watch(usedMs);
   isOver = true;
   await Promise.all(running);
   await idle();
@@ -72,11 +72,14 @@ describe('time slices', () => {
   it('give busy tenants equal time, within a step for each slice, however many jobs each has', async () => {
     await fc.assert(
       fc.asyncProperty(crowds, async (crowd) => {
-        const usedMs = await whileBusy(crowd, async () => {
+        const usedMs = await whileBusy(crowd, async (usedSoFar) => {
+          // Counting begins when every tenant has had its first turn as a newcomer.
+          for (const _tenant of crowd) await nextLook();
+          usedSoFar.fill(0);
           for (let looks = 0; looks < 200; looks += 1) await nextLook();
         });
-        // A slice has 5 to 9 ms with these steps. One tenant began at once, and some have had one turn more.
-        expect(Math.max(...usedMs)).toBeLessThanOrEqual((9 / 5) * Math.min(...usedMs) + 2 * 9);
+        // A slice has 5 to 9 ms with these steps. Some tenants have had one turn more.
+        expect(Math.max(...usedMs)).toBeLessThanOrEqual((9 / 5) * Math.min(...usedMs) + 9);
       }),
       { numRuns: 30 },
     );
