@@ -20,7 +20,12 @@ import { compactDatabase, isCompactionDue, isCompactionOwed } from './compaction
 import { type ConflictsPage, type ConflictsQuery, listConflicts, notListedYet } from './conflict-list.ts';
 import { ConflictSettler } from './conflict-settler.ts';
 import type { DatabaseContext } from './context.ts';
-import { type ExplainedConflict, explainConflict } from './explained-conflict.ts';
+import {
+  type ExplainedConflict,
+  explainConflict,
+  type ShownConflict,
+  showConflict,
+} from './explained-conflict.ts';
 import { FeedChapters } from './feed-chapters.ts';
 import { type HashTree, openHashTree } from './hash-tree.ts';
 import { type History, readHistory } from './history.ts';
@@ -598,9 +603,15 @@ export class Database {
   }
 
   /** Undefined when the document does not exist or is deleted. */
-  explainConflict(id: string, tenant: Tenant): Promise<ExplainedConflict | undefined> {
+  explainConflict(id: string): ExplainedConflict | undefined {
     this.#mustExist();
-    return explainConflict(this.#context, id, tenant);
+    return explainConflict(this.#context, id);
+  }
+
+  /** As {@link explainConflict}, without holding up the main thread. */
+  showConflict(id: string, tenant: Tenant): Promise<ShownConflict | undefined> {
+    this.#mustExist();
+    return showConflict(this.#context, id, tenant);
   }
 
   history(id: string, limit: number): History | undefined {

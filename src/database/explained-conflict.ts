@@ -9,7 +9,7 @@ import { keyKinds } from '../store/keys.ts';
 import { runJob } from './merge-queue.ts';
 import type { DocumentContext } from './reads.ts';
 import { type BodyRecord, decodeBody, decodeHead, type Head } from './records.ts';
-import type { ComparedSides } from './shown-differences.ts';
+import { type ComparedSides, type Differences, firstDifferences } from './shown-differences.ts';
 
 /** The number of sides that are examined, the winner first. */
 const sidesMax = 100;
@@ -24,30 +24,39 @@ export interface ConflictSide {
   readonly isCompared: boolean;
 }
 
-export interface ExplainedConflict {
+export interface ConflictOutline {
   readonly winner: Revision;
   /** The latest common ancestor of all sides; undefined when there is none, or when it is forgotten. */
   readonly ancestor: { readonly revision: Revision; readonly isKept: boolean } | undefined;
   readonly sides: readonly ConflictSide[];
   /** The number of all sides. */
   readonly count: number;
-  /** The differences between the compared sides; see shown-differences.ts. */
-  readonly differences: string;
   /** The parents of the winner, if it is a merge. */
   readonly mergedFrom: readonly Revision[];
 }
 
+export type ExplainedConflict = ConflictOutline & Differences;
+
+/** `differences` is the text of `showDifferences`. */
+export type ShownConflict = ConflictOutline & { readonly differences: string };
+
 interface Found {
-  readonly conflict: Omit<ExplainedConflict, 'differences'>;
+  readonly conflict: ConflictOutline;
   readonly compared: ComparedSides;
 }
 
 /** Undefined when the document does not exist or is deleted. */
-export async function explainConflict(
+export function explainConflict(context: DocumentContext, id: string): ExplainedConflict | undefined {
+  const found = findSides(context, id);
+  return found && { ...found.conflict, ...firstDifferences(found.compared) };
+}
+
+/** As {@link explainConflict}, for an answer to a client: large sides are compared in a thread. */
+export async function showConflict(
   context: DocumentContext,
   id: string,
   tenant: Tenant,
-): Promise<ExplainedConflict | undefined> {
+): Promise<ShownConflict | undefined> {
   let conflict: Found['conflict'] | undefined;
   const read = () => {
     const found = findSides(context, id);

@@ -17,16 +17,40 @@ export interface ComparedSides {
   readonly sides: readonly BodyRecord[];
 }
 
+export interface Differences {
+  /** The fields in which the compared sides differ, in their order. */
+  readonly fields: readonly Difference[];
+  /** The attachments in which the compared sides differ, by name. */
+  readonly attachments: readonly Difference[];
+  /** Whether there are more differences than these. */
+  readonly isCut: boolean;
+}
+
+export function firstDifferences({ ancestor, sides }: ComparedSides): Differences {
+  let isCut = false;
+  const compare = (partOf: (record: BodyRecord) => JsonObject) => {
+    const first: Difference[] = [];
+    for (const difference of differences(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf))) {
+      if (first.length < differencesMax) first.push(difference);
+      else {
+        isCut = true;
+        break;
+      }
+    }
+    return first;
+  };
+  return { fields: compare(fieldsOf), attachments: compare(digestsOf), isCut };
+}
+
 /** The members `differences`, `attachments` and `more_differences` of an explanation, as the text of a JSON object. */
-export function showDifferences({ ancestor, sides }: ComparedSides): string {
-  const compare = (partOf: (record: BodyRecord) => JsonObject) =>
-    differences(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf));
-  const fields = shownList(compare(fieldsOf), (path) => ({ field: writeFieldPath(path) }));
-  const files = shownList(compare(digestsOf), ([name]) => ({ name }));
+export function showDifferences(compared: ComparedSides): string {
+  const found = firstDifferences(compared);
+  const fields = shownList(found.fields, (path) => ({ field: writeFieldPath(path) }));
+  const files = shownList(found.attachments, ([name]) => ({ name }));
   return writeJsonText({
     differences: fields.items,
     ...(files.items.length > 0 && { attachments: files.items }),
-    ...((fields.isCut || files.isCut) && { more_differences: true }),
+    ...((found.isCut || fields.isCut || files.isCut) && { more_differences: true }),
   });
 }
 
@@ -42,7 +66,7 @@ function shownList(all: Iterable<Difference>, named: (path: readonly string[]) =
   const items: object[] = [];
   let characters = 0;
   for (const { before, path, values } of all) {
-    if (items.length === differencesMax || characters > listCharactersMax) return { items, isCut: true };
+    if (characters > listCharactersMax) return { items, isCut: true };
     const item = { ...named(path), ancestor: shownValue(before), sides: values.map(shownValue) };
     characters += writeJsonText(item).length;
     items.push(item);

@@ -12,7 +12,7 @@
 import { limits } from '../../config.ts';
 import type { ConflictRow } from '../../database/conflict-list.ts';
 import type { Database } from '../../database/database.ts';
-import type { ExplainedConflict } from '../../database/explained-conflict.ts';
+import type { ConflictOutline } from '../../database/explained-conflict.ts';
 import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { readJsonText, writeJsonText } from '../../document/json-text.ts';
@@ -68,7 +68,7 @@ function rowOf({ count: sideCount, id, sides }: ConflictRow) {
 /** Shows parts of several revisions, and so needs the right to list documents. @throws TercetError `not_found`, `forbidden` */
 export async function explainConflict(exchange: Exchange, database: Database, id: string): Promise<void> {
   requireDatabaseLevel(exchange, database, 'list');
-  const found = await database.explainConflict(id, exchange.tenant);
+  const found = await database.showConflict(id, exchange.tenant);
   if (found === undefined)
     throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
   const { ancestor, mergedFrom, sides, winner } = found;
@@ -105,7 +105,7 @@ export function shownOrigin({ services }: Exchange, stamp: Stamp) {
 }
 
 /** Names the rule of document/winner.ts that chose the winner. */
-function ruleOf({ sides }: ExplainedConflict): string {
+function ruleOf({ sides }: ConflictOutline): string {
   const [first, second] = sides.map(({ revision }) => generationOf(revision));
   return first === second
     ? 'Both sides have as many edits. The revision with the higher digest wins.'
