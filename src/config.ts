@@ -57,7 +57,7 @@ export const limits = {
   comparedRevisionsMax: 200_000,
   /** Ids and revisions together, in one `_purge`: all of them are one write. */
   purgedRevisionsMax: 10_000,
-  /** The revisions that all documents of one transaction or `_purge` have together, unless a server admin sends it. */
+  /** The revisions that all documents of one transaction have together, unless a server admin sends it. */
   touchedRevisionsMax: 50_000,
   /** Conditions in a selector. Items of `$in` and `$nin` count only if they are arrays or objects. */
   selectorConditionsMax: 10_000,

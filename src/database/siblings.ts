@@ -71,7 +71,7 @@ export function resolvableLeaf(turn: Turn, head: Head, { deleted, revision }: Re
 }
 
 /** The common ancestor of these live leaves. */
-export function baseOf(turn: Turn, head: Head, live: readonly Revision[]): MergeBase {
+function baseOf(turn: Turn, head: Head, live: readonly Revision[]): MergeBase {
   const { graph, id, winner } = head;
   const recordOf = (revision: Revision) => {
     if (revision === winner) return head;

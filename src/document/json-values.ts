@@ -23,9 +23,3 @@ export function isPlainValue(value: unknown): boolean {
 export function utf8Length(text: string): number {
   return nonAscii.test(text) ? encoder.encode(text).length : text.length;
 }
-
-/** Whether at most `depthMax` arrays and objects are nested. */
-export function isWithinDepth(value: unknown, depthMax: number): boolean {
-  if (typeof value !== 'object' || value === null || value instanceof ExactNumber) return true;
-  return depthMax > 0 && Object.values(value).every((inner) => isWithinDepth(inner, depthMax - 1));
-}

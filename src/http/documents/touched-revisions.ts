@@ -11,7 +11,7 @@ export async function refuseLongHistories(
   database: Database,
   ids: readonly string[],
 ): Promise<void> {
-  // A purge of one document is the way to make it smaller.
+  // One document alone is bounded by `documentRevisionsMax`.
   if (exchange.principal.isAdmin || ids.length < 2) return;
   const { touchedRevisionsMax } = exchange.services.http.limits;
   let count = 0;

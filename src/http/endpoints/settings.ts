@@ -7,7 +7,6 @@ import { writeJsonText } from '../../document/json-text.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { revisionParameter } from '../documents/document-input.ts';
-import { refuseLongHistories } from '../documents/touched-revisions.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
@@ -125,7 +124,6 @@ export async function ensureFullCommit(exchange: Exchange, database: Database): 
 
 export async function purge(exchange: Exchange, database: Database): Promise<void> {
   const request = revisionLists(await readJsonObject(exchange), limits.purgedRevisionsMax);
-  await refuseLongHistories(exchange, database, [...request.keys()]);
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
   // Object.fromEntries defines members, so an id `__proto__` is handled like any other.
   sendJson(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });
