@@ -91,6 +91,13 @@ describe('with the right', () => {
     expect(refusal.slice(0, 200)).toMatch(/^413 .*parameterBytesMax/);
   }, 60_000);
 
+  test('a document with very many stubs is refused before any of them is looked at', async () => {
+    // The last stub is malformed, which a parser that came so far would say.
+    const stubs = Array.from({ length: 20_000 }, (_, number) => `"a${number}":{"stub":true},`).join('');
+    const refusal = await send('PUT', '/open/stubs', `{"_attachments":{${stubs}"last":0}}`);
+    expect(refusal).toMatch(/^403 .*documentAttachmentsMax/);
+  });
+
   // skip: the processor time of a thread is read from /proc.
   test.skipIf(probeMissing)(
     'a document of a million values is written in slices',

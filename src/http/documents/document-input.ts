@@ -12,6 +12,8 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import { type AttachmentInput, type ParsedDocument, parseDocument } from '../../document/document.ts';
+import { namesInOrder } from '../../document/json-reader.ts';
+import { isJsonObject } from '../../document/json-values.ts';
 import { digestOf, generationOf, parseRevision, type Revision } from '../../document/revision.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
@@ -53,10 +55,7 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uin
     attachmentNameBytesMax: limits.attachmentNameBytesMax,
     takesStamps: exchange.writeOptions.coordinator === 'client',
   };
-  // The database would refuse the document too, but only after each of its ancestors was looked at.
-  const ancestors = (value as { _revisions?: { ids?: { length?: number } } } | null | undefined)?._revisions
-    ?.ids?.length;
-  if (!exchange.principal.isAdmin && (ancestors ?? 0) > limits.documentRevisionsMax) throw tooManyRevisions();
+  if (!exchange.principal.isAdmin && isJsonObject(value)) refuseLongLists(value);
   const parsed = parseDocument(value, documentLimits, madeBody);
   if (parsed.body.length > documentBytesMax)
     throw failure('document_too_large', parsed.id, { limit: 'documentBytesMax' });
@@ -327,4 +326,13 @@ export function revisionParameter(text: string): Revision {
   const revision = parseRevision(text);
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
+}
+
+/** The database would refuse such a document too, but only after each ancestor and attachment was looked at in one step. */
+function refuseLongLists({ _attachments, _revisions }: JsonObject): void {
+  const ids = isJsonObject(_revisions) ? _revisions.ids : undefined;
+  if (Array.isArray(ids) && ids.length > limits.documentRevisionsMax) throw tooManyRevisions();
+  // A document that an admin gave more attachments may keep them, so stubs have room beyond the limit.
+  if (isJsonObject(_attachments) && namesInOrder(_attachments).length > 10 * limits.documentAttachmentsMax)
+    throw tooManyAttachments();
 }
