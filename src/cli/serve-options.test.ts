@@ -212,3 +212,7 @@ test('no message repeats a password', () => {
   expect(message(['--admin', 'hunter2'])).toMatch(/OptionsError(?!.*hunter2)/s);
   expect(message(['--admin', 'anna:hunter2', '--secret', 'hunter3'])).toMatch(/did you mean(?!.*hunter)/s);
 });
+
+test('a size with a unit is refused as it was written', () => {
+  expect(() => options(['--per-user-bytes-max', '50MB'])).toThrow(/without a unit.*"50MB"/);
+});

@@ -182,7 +182,7 @@ function toOptions(
     perUserPrefix: one('per-user-prefix'),
     perUserDelete: readSwitch('per-user-delete', one('per-user-delete')),
     perUserMemberOnly: readSwitch('per-user-member-only', one('per-user-member-only')),
-    perUserBytesMax: one('per-user-bytes-max') && Number(one('per-user-bytes-max')),
+    perUserBytesMax: readBytes('per-user-bytes-max', one('per-user-bytes-max')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
   const given = Object.entries(present).filter(([, value]) => value !== undefined);
@@ -345,6 +345,12 @@ function oneOf<Choice extends string>(
   const choice = choices.find((known) => known === text);
   if (choice === undefined) throw unknown(flag.replaceAll('-', ' '), text, choices);
   return choice;
+}
+
+function readBytes(flag: ServeFlag, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d+$/.test(text)) return Number(text);
+  throw new OptionsError(`--${flag} takes bytes without a unit, such as 50000000, not "${text}".`);
 }
 
 function readSwitch(flag: ServeFlag, text: string | undefined): boolean | undefined {
