@@ -20,14 +20,17 @@ export function stem(graph: RevisionGraph, limit: number): RevisionGraph {
   const isChain = graph.leaves.length === 1 && graph.nodes.every(({ parents }) => parents.length < 2);
   if (isChain) return { nodes: graph.nodes.slice(0, limit), leaves: graph.leaves };
   // The distance to the nearest leaf, counted from 0. Children come before their parents, so one pass is enough.
-  const distances = new Uint32Array(graph.nodes.length);
-  let found = 0;
-  const kept = graph.nodes.filter((node, index) => {
+  const { nodes } = graph;
+  const distances = new Uint32Array(nodes.length);
+  let found = -1;
+  const kept = nodes.filter((node, index) => {
     const distance = distances[index]!;
     for (const parent of node.parents) {
-      // Branches that run side by side have their parents side by side too. The array ignores the -1 of a stemmed parent.
-      found = indexOfRevision(graph.nodes, parent, found + 1);
-      distances[found] = Math.min(distances[found] || limit, distance + 1);
+      // Branches that run side by side have their parents side by side too.
+      if (nodes[found]?.revision !== parent)
+        found = indexOfRevision(nodes, parent, Math.max(found, index) + 1);
+      if (found >= 0 && (distances[found] === 0 || distance + 1 < distances[found]!))
+        distances[found] = distance + 1;
     }
     return distance < limit;
   });
