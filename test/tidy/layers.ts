@@ -321,7 +321,12 @@ export const browserFolders: readonly string[] = [
 /** The only homes of packages that hide behind a port. */
 export const packageHomes: Readonly<Record<string, string>> = { 'classic-level': 'store' };
 
+/** Layers whose subfolders only sort their files by job, and may use each other. A subfolder with a row in `mayImport` is a layer. */
+const grouped: readonly string[] = ['database', 'document', 'leaderless'];
+
 /** `src/store/keys.ts` → `store`, `src/log/group/raft/log.ts` → `log/group/raft`; undefined for a file at the top of src/ or outside it. */
 export function layerOf(path: string): string | undefined {
-  return /^src\/(.+)\/[^/]+$/.exec(path)?.[1];
+  const folder = /^src\/(.+)\/[^/]+$/.exec(path)?.[1];
+  if (folder === undefined || folder in mayImport) return folder;
+  return grouped.find((layer) => folder.startsWith(`${layer}/`)) ?? folder;
 }
