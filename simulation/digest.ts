@@ -1,7 +1,7 @@
 /** The digest of simulated replicas. Node's own SHA-256 is several times faster, but a browser could not load an import of it. */
 
 import { digest128 as portableDigest } from '../src/client/sha256.ts';
-import type { Digest } from '../src/document/revision.ts';
+import type { Digest } from '../src/document/graph/revision.ts';
 
 interface Host {
   readonly process?: {

@@ -5,7 +5,7 @@
 
 import { fileURLToPath } from 'node:url';
 import type { ReplicatedRevision } from '../../src/database/model.ts';
-import { digestOf, type Revision } from '../../src/document/revision.ts';
+import { digestOf, type Revision } from '../../src/document/graph/revision.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { database } from '../database-requests.ts';
 import {

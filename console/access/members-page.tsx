@@ -1,7 +1,7 @@
 /** Who may open a database: its `_security`. */
 
 import { useState } from 'preact/hooks';
-import { writeJsonText } from '../../src/document/json-text.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
 import { pathOf } from '../api/paths.ts';
 import { request } from '../api/requests.ts';
 import { isAdmin, person } from '../api/session.ts';

@@ -1,7 +1,7 @@
 /** Reads the sides of a conflict, and settles it. */
 
-import { type Difference, differences } from '../../src/document/differences.ts';
-import { writeJsonText } from '../../src/document/json-text.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { type Difference, differences } from '../../src/document/merge/differences.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import type { Authored } from '../documents/revision-name.tsx';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { differences } from '../../src/document/differences.ts';
+import { differences } from '../../src/document/merge/differences.ts';
 import { applyChanges, isClash } from './proposal.ts';
 
 test.each([

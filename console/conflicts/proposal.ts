@@ -1,8 +1,8 @@
 /** A merge for a person to begin with. Unlike the nodes' rule, it does not give up at a clash. */
 
-import type { Difference, FieldValue } from '../../src/document/differences.ts';
-import { writeJsonText } from '../../src/document/json-text.ts';
-import type { JsonObject } from '../../src/document/json-values.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
+import type { JsonObject } from '../../src/document/json/json-values.ts';
+import type { Difference, FieldValue } from '../../src/document/merge/differences.ts';
 
 /** Nodes send members in one order, so equal values have equal texts. */
 function changesOf({ before, values }: Difference): readonly FieldValue[] {

@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { writeJsonText } from '../../src/document/json-text.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
 import { useAnswer } from '../parts/answers.ts';
 import { Field, submitted } from '../parts/field.tsx';
 import { Listing, PrefixField, refreshMs } from '../parts/listing.tsx';

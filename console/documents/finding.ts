@@ -1,8 +1,8 @@
 /** One page of documents. It has ids, revisions and the fields that the person named, and never whole bodies. */
 
-import { parseFieldPath, valueAt } from '../../src/document/field-paths.ts';
-import { writeJsonText } from '../../src/document/json-text.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json-values.ts';
+import { parseFieldPath, valueAt } from '../../src/document/json/field-paths.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 import { endOfPrefix, pathOf, rangeOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';

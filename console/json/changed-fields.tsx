@@ -2,9 +2,9 @@
 
 import { useMemo } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import type { FieldValue } from '../../src/document/differences.ts';
-import { writeFieldPath } from '../../src/document/field-paths.ts';
-import { writeJsonText } from '../../src/document/json-text.ts';
+import { writeFieldPath } from '../../src/document/json/field-paths.ts';
+import { writeJsonText } from '../../src/document/json/json-text.ts';
+import type { FieldValue } from '../../src/document/merge/differences.ts';
 import { marksOf } from './marks.ts';
 
 const words = dictionary({

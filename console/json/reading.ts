@@ -1,6 +1,6 @@
 import { dictionary } from '../../examples/shared/language.ts';
-import { readJsonText } from '../../src/document/json-text.ts';
-import { isJsonObject, type JsonObject } from '../../src/document/json-values.ts';
+import { readJsonText } from '../../src/document/json/json-text.ts';
+import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 
 const words = dictionary({
   en: { broken: 'The text is not JSON', noObject: 'The text must be one object: { … }' },

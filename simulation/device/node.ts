@@ -3,7 +3,7 @@
 import { bytesOf, textOf } from '../../src/device/core/edits.ts';
 import type { Offer } from '../../src/device/core/offers.ts';
 import type { Pulled } from '../../src/device/core/pulled.ts';
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import { goneDocument, type SyncedDocument, syncedDocument } from '../../src/document/synced-document.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import {

@@ -1,7 +1,7 @@
 /** Checks the promises of a leaderless database, from the observations of its clients and the facts of the oracle. */
 
-import type { Revision } from '../../src/document/revision.ts';
-import { hasDerivedForm } from '../../src/document/tree-projection.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
+import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { overlaps } from '../../src/leaderless/core/presets.ts';
 import type { Violation } from '../history.ts';

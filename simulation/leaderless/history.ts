@@ -1,6 +1,6 @@
 /** The observations of the clients in a leaderless run. Checkers judge them, together with the facts of the oracle. */
 
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
 

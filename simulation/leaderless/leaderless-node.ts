@@ -4,11 +4,11 @@
  * compares replicas.
  */
 
-import { commonAncestor, type MergeBase, resolve } from '../../src/document/resolve.ts';
-import { digestOf, type Revision } from '../../src/document/revision.ts';
-import type { RevisionGraph } from '../../src/document/revision-graph.ts';
-import { nodeOf } from '../../src/document/revision-graph.ts';
-import { pathOf } from '../../src/document/revision-path.ts';
+import { digestOf, type Revision } from '../../src/document/graph/revision.ts';
+import type { RevisionGraph } from '../../src/document/graph/revision-graph.ts';
+import { nodeOf } from '../../src/document/graph/revision-graph.ts';
+import { pathOf } from '../../src/document/graph/revision-path.ts';
+import { commonAncestor, type MergeBase, resolve } from '../../src/document/merge/resolve.ts';
 import { detectorDefaults } from '../../src/leaderless/core/failure-detector.ts';
 import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';

@@ -1,6 +1,6 @@
 /** The messages between simulated replicas of a leaderless database, and the requests of clients. */
 
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import type { Stamp } from '../../src/document/stamp.ts';
 import type { Answer, Question } from '../../src/leaderless/core/anti-entropy.ts';
 import type { NamedRevisions } from '../../src/leaderless/core/bucket-entries.ts';

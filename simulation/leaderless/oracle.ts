@@ -1,7 +1,7 @@
 /** Facts that the world knows and no replica does: all revisions with their ancestors, and all lost disks. */
 
 import type { ReplicaOwner } from '../../src/database/model.ts';
-import { type Revision, revisionOf } from '../../src/document/revision.ts';
+import { type Revision, revisionOf } from '../../src/document/graph/revision.ts';
 import type { World } from '../world.ts';
 import type { ToldRevision } from './messages.ts';
 

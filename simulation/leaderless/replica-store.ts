@@ -4,7 +4,7 @@
  * replicated revisions are joined unchanged, and graves judge revisions that arrive for dead documents.
  */
 
-import { compareRevisions, type Revision } from '../../src/document/revision.ts';
+import { compareRevisions, type Revision } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyGraph,
@@ -12,10 +12,10 @@ import {
   nodeOf,
   type RevisionGraph,
   type RevisionNode,
-} from '../../src/document/revision-graph.ts';
-import { addPath, missing, pathOf, pathOfDerived } from '../../src/document/revision-path.ts';
+} from '../../src/document/graph/revision-graph.ts';
+import { addPath, missing, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
+import { hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
 import { beforeAllStamps } from '../../src/document/stamp.ts';
-import { hasDerivedForm, treeLeaves } from '../../src/document/tree-projection.ts';
 import type { BucketEntry, NamedRevisions } from '../../src/leaderless/core/bucket-entries.ts';
 import {
   burialOf,

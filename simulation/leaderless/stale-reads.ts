@@ -7,7 +7,7 @@
  * own first. There are no faults and no repairs, so the result shows the effect of the counts alone.
  */
 
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
 import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
 import {

@@ -4,7 +4,7 @@
  * first: there it must never find a sibling of its own acknowledged writes.
  */
 
-import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/revision.ts';
+import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';

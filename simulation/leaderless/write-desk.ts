@@ -1,10 +1,10 @@
 /** Coordinates writes of a simulated replica, like src/leaderless/quorum-writes.ts and the database's turn in production. */
 
-import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/revision.ts';
-import { isLeaf, nodeOf, winnerOf } from '../../src/document/revision-graph.ts';
-import { pathOf } from '../../src/document/revision-path.ts';
+import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
+import { isLeaf, nodeOf, winnerOf } from '../../src/document/graph/revision-graph.ts';
+import { pathOf } from '../../src/document/graph/revision-path.ts';
+import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
 import { nextStampTime, type StampTime } from '../../src/document/stamp.ts';
-import { hasDerivedForm } from '../../src/document/tree-projection.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { WriteRound, type WriteRoundPorts } from '../../src/leaderless/write-round.ts';
 import { digest128 } from '../digest.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import { checkBounds, checkEquality, checkMajorities, checkSequences, checkWrites } from './checkers.ts';
 import { applyCommand, type Content, emptyContent, type ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';

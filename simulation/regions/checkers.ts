@@ -1,7 +1,7 @@
 /** Checks what multi-leader databases promise with regions, from the writes of clients and the contents of all nodes. */
 
-import { nodeOf } from '../../src/document/revision-graph.ts';
-import { hasDerivedForm } from '../../src/document/tree-projection.ts';
+import { nodeOf } from '../../src/document/graph/revision-graph.ts';
+import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
 import type { Violation } from '../history.ts';
 import type { Content } from './content.ts';
 import type { RegionsRecord } from './history.ts';

@@ -8,7 +8,7 @@
  */
 
 import type { RevisionPath } from '../../src/document/document.ts';
-import { deriveRevision, type Revision } from '../../src/document/revision.ts';
+import { deriveRevision, type Revision } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyGraph,
@@ -16,7 +16,7 @@ import {
   nodeOf,
   type RevisionGraph,
   winnerOf,
-} from '../../src/document/revision-graph.ts';
+} from '../../src/document/graph/revision-graph.ts';
 import {
   addPath,
   endsWithoutWayBack,
@@ -24,7 +24,8 @@ import {
   missing,
   pathOf,
   pathOfDerived,
-} from '../../src/document/revision-path.ts';
+} from '../../src/document/graph/revision-path.ts';
+import { hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
 import {
   beforeAllStamps,
   laterStampTime,
@@ -32,7 +33,6 @@ import {
   type Stamp,
   type StampTime,
 } from '../../src/document/stamp.ts';
-import { hasDerivedForm, treeLeaves } from '../../src/document/tree-projection.ts';
 import type { Checkpoint } from '../../src/multi-leader/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 

@@ -1,6 +1,6 @@
 /** The questions to a replica, of clients and of replications, and its answers. */
 
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import {
   type Content,
   changesSince,

@@ -1,16 +1,16 @@
 /** Settles conflicts by a rule, with the steps of src/database/conflict-settler.ts: it gives the revisions that end a conflict. */
 
+import type { Revision } from '../../src/document/graph/revision.ts';
+import { isInConflict, nodeOf } from '../../src/document/graph/revision-graph.ts';
+import { derivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import {
   commonAncestor,
   type MergeBase,
   type ResolvableLeaf,
   type ResolverRule,
   settleLeaves,
-} from '../../src/document/resolve.ts';
-import type { Revision } from '../../src/document/revision.ts';
-import { isInConflict, nodeOf } from '../../src/document/revision-graph.ts';
-import { ruleNamed } from '../../src/document/text-rule.ts';
-import { derivedTombstone } from '../../src/document/tree-projection.ts';
+} from '../../src/document/merge/resolve.ts';
+import { ruleNamed } from '../../src/document/text/text-rule.ts';
 import { digest128 } from '../digest.ts';
 import type { RegionsCanary } from './canaries.ts';
 import { type Content, type HeldDocument, madeRevision, type ToldRevision } from './content.ts';

@@ -1,7 +1,7 @@
 /** Facts that show a broken promise at once, although no client may notice it: of checkpoints, and of settled conflicts. */
 
-import { emptyGraph } from '../../src/document/revision-graph.ts';
-import { missing } from '../../src/document/revision-path.ts';
+import { emptyGraph } from '../../src/document/graph/revision-graph.ts';
+import { missing } from '../../src/document/graph/revision-path.ts';
 import { digest128 } from '../digest.ts';
 import type { Violation } from '../history.ts';
 import { type Content, nameOfLink, type SavedCheckpoint, type ToldRevision } from './content.ts';

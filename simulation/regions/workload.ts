@@ -3,7 +3,7 @@
  * Sometimes it settles a conflict by itself. A phone edits its own replica, and copies now and then.
  */
 
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type World } from '../world.ts';
 import type { Edit, ToldRevision } from './content.ts';

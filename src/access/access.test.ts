@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { DocumentRevision } from '../database/model.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { Credentials, Principal } from '../services/services.ts';
 import { createAccess } from './access.ts';
 import { hashPassword, hashToMembers } from './password.ts';

@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { OptionsError } from '../config.ts';
-import { markedEncoding } from '../document/text-encoding.ts';
+import { markedEncoding } from '../document/text/text-encoding.ts';
 import { codeOf } from '../store/data-directory.ts';
 import { type BackupLine, backupLines } from './backup-lines.ts';
 

@@ -7,9 +7,9 @@
 
 import type { AdjustableLimits, NodeOptions } from '../config.ts';
 import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../config.ts';
-import { withPlainNumbers } from '../document/exact-number.ts';
-import { readJsonText } from '../document/json-text.ts';
-import { EncodingFault } from '../document/text-encoding.ts';
+import { withPlainNumbers } from '../document/json/exact-number.ts';
+import { readJsonText } from '../document/json/json-text.ts';
+import { EncodingFault } from '../document/text/text-encoding.ts';
 import { nearest } from '../nearest-name.ts';
 import { type FlagTable, readFlags, unknown } from './flags.ts';
 

@@ -13,7 +13,7 @@ import type { Call, ClientOptions, Settings } from './shapes.ts';
 import { Turns } from './turns.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
-export { ExactNumber } from '../document/exact-number.ts';
+export { ExactNumber } from '../document/json/exact-number.ts';
 export { ConflictError, NoAnswerError, RequestError, TercetError } from './client-errors.ts';
 export { QuorumError } from './quorum-error.ts';
 export { connectReplicas } from './replicas.ts';

@@ -1,7 +1,7 @@
 /** The client's requests over HTTP: URLs, credentials, JSON in and out, failures as errors. */
 
-import { writeJsonText } from '../document/json-text.ts';
-import { readStoredJson } from '../document/stored-json.ts';
+import { writeJsonText } from '../document/json/json-text.ts';
+import { readStoredJson } from '../document/json/stored-json.ts';
 import { ConflictError, RequestError } from './client-errors.ts';
 
 /** Whether a browser runs this code, in a page or in one of its workers. */

@@ -4,7 +4,7 @@
  */
 
 import type { RevisionPath } from '../document/document.ts';
-import { parseRevision, type Revision } from '../document/revision.ts';
+import { parseRevision, type Revision } from '../document/graph/revision.ts';
 import type { HeldRevision } from '../leaderless/core/held-revisions.ts';
 import { isNowhere, RequestError } from './client-errors.ts';
 import type { HttpRequests } from './http-requests.ts';

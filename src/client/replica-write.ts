@@ -14,8 +14,8 @@
  * its memory is not durable.
  */
 
-import { digestOf, generationOf } from '../document/revision.ts';
-import { hasDerivedForm } from '../document/tree-projection.ts';
+import { digestOf, generationOf } from '../document/graph/revision.ts';
+import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import { assert } from '../errors.ts';
 import {
   addWriteReply,

@@ -13,7 +13,7 @@
  * bring such a replica up to date.
  */
 
-import { withPlainNumbers } from '../document/exact-number.ts';
+import { withPlainNumbers } from '../document/json/exact-number.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { majorityOf } from '../replication/quorum.ts';
 import { HttpRequests } from './http-requests.ts';

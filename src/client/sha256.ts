@@ -3,7 +3,7 @@
  * replication do not wait. Pages without TLS have no other one.
  */
 
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 
 /** The first 32 bits of the fractional parts of the roots of the first primes (§4.2.2 and §5.3.3). */
 const roundConstants = primes(64).map((prime) => fractionalBits(Math.cbrt(prime)));

@@ -6,7 +6,7 @@
  */
 
 import type { WholeRevision } from '../database/whole-documents.ts';
-import { type Revision, revisionOf } from '../document/revision.ts';
+import { type Revision, revisionOf } from '../document/graph/revision.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 

@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import { type Doc, snapshot, snapshotContainsUpdate } from 'yjs';
-import { mustBeEdits } from '../document/live-text.ts';
+import { mustBeEdits } from '../document/text/live-text.ts';
 import type { TercetError } from '../errors.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import type { RightsHolder } from '../services/collaboration.ts';

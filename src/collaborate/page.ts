@@ -21,12 +21,12 @@ import {
 import { formatOnBehalfOf, parseOnBehalfOf } from '../access/on-behalf-of.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
-import { addVersion } from '../document/live-history.ts';
-import { emptyText } from '../document/live-text.ts';
-import { takeBackGuesses } from '../document/returning-text.ts';
-import type { Digest, Revision } from '../document/revision.ts';
-import { noteClashes } from '../document/text-clashes.ts';
-import { editsOfAll } from '../document/text-states.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { addVersion } from '../document/text/live-history.ts';
+import { emptyText } from '../document/text/live-text.ts';
+import { takeBackGuesses } from '../document/text/returning-text.ts';
+import { noteClashes } from '../document/text/text-clashes.ts';
+import { editsOfAll } from '../document/text/text-states.ts';
 import { failure, TercetError } from '../errors.ts';
 import { pause, waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';

@@ -23,11 +23,11 @@ import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
 import type { PageAndDocument } from '../database/page-text.ts';
 import type { BodyRecord } from '../database/records.ts';
 import type { AttachmentStub } from '../document/document.ts';
-import { encodeGraph } from '../document/graph-codec.ts';
-import { includes, storedText } from '../document/live-text.ts';
-import { commonAncestor } from '../document/resolve.ts';
-import type { Revision } from '../document/revision.ts';
-import { emptyGraph, indexOfRevision } from '../document/revision-graph.ts';
+import { encodeGraph } from '../document/graph/graph-codec.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { emptyGraph, indexOfRevision } from '../document/graph/revision-graph.ts';
+import { commonAncestor } from '../document/merge/resolve.ts';
+import { includes, storedText } from '../document/text/live-text.ts';
 import { failure } from '../errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 

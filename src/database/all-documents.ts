@@ -1,6 +1,6 @@
 /** `_all_docs`: documents in the byte order of their ids, from one snapshot, in chunks. */
 
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { changedOnDisk, isLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { after, keyKinds, textOf } from '../store/keys.ts';

@@ -7,14 +7,14 @@
  */
 
 import type { AttachmentStub } from '../document/document.ts';
-import { markUnstored, stem, withoutRevisions } from '../document/graph-trimming.ts';
-import type { Revision } from '../document/revision.ts';
-import { deriveRevision, generationOf, parseRevision } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
-import { addRevision, emptyGraph, isLeaf, nodeOf } from '../document/revision-graph.ts';
-import { addPath } from '../document/revision-path.ts';
+import { markUnstored, stem, withoutRevisions } from '../document/graph/graph-trimming.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { deriveRevision, generationOf, parseRevision } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
+import { addRevision, emptyGraph, isLeaf, nodeOf } from '../document/graph/revision-graph.ts';
+import { addPath } from '../document/graph/revision-path.ts';
+import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import { isStamp, mergedStamp, type Stamp } from '../document/stamp.ts';
-import { hasDerivedForm } from '../document/tree-projection.ts';
 import { assert, failure, TercetError } from '../errors.ts';
 import { judgeArrival } from '../leaderless/core/graves.ts';
 import { isLost, unlessLost } from '../store/changed-on-disk.ts';

@@ -6,8 +6,8 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import type { Revision } from '../document/revision.ts';
-import { treeLeaves } from '../document/tree-projection.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { treeLeaves } from '../document/graph/tree-projection.ts';
 import { failure } from '../errors.ts';
 import type { Chapter } from '../replication/chapters.ts';
 import {

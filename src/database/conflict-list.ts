@@ -9,8 +9,8 @@
  * made anew from the documents (recount.ts).
  */
 
-import type { Revision } from '../document/revision.ts';
-import { isInConflict } from '../document/revision-graph.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { isInConflict } from '../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { formatPosition, parsePosition } from '../replication/position.ts';
 import { type DatabaseKeys, keyKinds, numberOf } from '../store/keys.ts';

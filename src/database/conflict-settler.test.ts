@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import type { Revision } from '../document/revision.ts';
-import { textRule } from '../document/text-rule.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { textRule } from '../document/text/text-rule.ts';
 import type { Database } from './database.ts';
 import type { ReplicatedRevision } from './model.ts';
 import type { ConflictResolver } from './settings.ts';

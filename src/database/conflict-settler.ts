@@ -2,7 +2,7 @@
  * Settles the conflicts of a multi-leader database by its rule, in the background. It handles new conflicts, and
  * existing ones after somebody chooses a rule.
  *
- * Every leader does this by itself, without asking others. document/resolve.ts explains why all nodes reach the same
+ * Every leader does this by itself, without asking others. document/merge/resolve.ts explains why all nodes reach the same
  * result, and why that ends. The sides of a document with thousands of them are settled in parts. A conflict that the
  * rule cannot settle stays until the document changes.
  *
@@ -11,12 +11,12 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ResolvableLeaf, ResolverRule, Settlement } from '../document/resolve.ts';
-import { settleLeaves } from '../document/resolve.ts';
-import { generationMax, generationOf, type Revision } from '../document/revision.ts';
-import { addRevision, type RevisionNode } from '../document/revision-graph.ts';
-import { choicesOfSides } from '../document/text-ancestry.ts';
-import { derivedTombstone } from '../document/tree-projection.ts';
+import { generationMax, generationOf, type Revision } from '../document/graph/revision.ts';
+import { addRevision, type RevisionNode } from '../document/graph/revision-graph.ts';
+import { derivedTombstone } from '../document/graph/tree-projection.ts';
+import type { ResolvableLeaf, ResolverRule, Settlement } from '../document/merge/resolve.ts';
+import { settleLeaves } from '../document/merge/resolve.ts';
+import { choicesOfSides } from '../document/text/text-ancestry.ts';
 import { yieldIfDue } from '../runtime/time-slices.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';

@@ -1,6 +1,6 @@
 /** The parts that a database is built from, and its callbacks. */
 
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import type { KeyRange, Store } from '../store/store.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import {

@@ -1,7 +1,7 @@
 /** One replica of one database: documents, their changes feed, local documents, attachments, settings. */
 
 import { limits } from '../config.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { chapterAt, isWithin } from '../replication/chapters.ts';

@@ -1,7 +1,7 @@
 /** All databases of a node: their catalog, creation, deletion, and listeners for changes. */
 
 import { limits } from '../config.ts';
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 import { failure } from '../errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';

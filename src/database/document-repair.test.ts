@@ -1,7 +1,7 @@
 /** The cases in which a damaged document is replaced, waits, is forgotten or is given up. */
 
 import { expect, test } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { endOf } from './document-repair.ts';
 import type { Copies, Damaged } from './mending.ts';
 import { arrival } from './test-database.ts';

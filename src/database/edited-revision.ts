@@ -14,10 +14,10 @@
  */
 
 import type { AttachmentStub } from '../document/document.ts';
-import type { Digest, Revision } from '../document/revision.ts';
-import { deriveRevision, generationMax, generationOf } from '../document/revision.ts';
-import { nodeOf } from '../document/revision-graph.ts';
-import { latestLeavesOf } from '../document/revision-path.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { deriveRevision, generationMax, generationOf } from '../document/graph/revision.ts';
+import { nodeOf } from '../document/graph/revision-graph.ts';
+import { latestLeavesOf } from '../document/graph/revision-path.ts';
 import { failure, TercetError } from '../errors.ts';
 import { doJob } from './merge-jobs.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from './model.ts';

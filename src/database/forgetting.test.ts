@@ -1,7 +1,7 @@
 /** How a leaderless database treats revisions of documents that it has forgotten. */
 
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { Database } from './database.ts';

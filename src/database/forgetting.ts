@@ -3,9 +3,9 @@
  * rules for such revisions are in leaderless/core/graves.ts.
  */
 
-import type { Revision } from '../document/revision.ts';
-import { graphOf, nodeOf, type RevisionGraph, type RevisionNode } from '../document/revision-graph.ts';
-import { pathOf } from '../document/revision-path.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { graphOf, nodeOf, type RevisionGraph, type RevisionNode } from '../document/graph/revision-graph.ts';
+import { pathOf } from '../document/graph/revision-path.ts';
 import { beforeAllStamps } from '../document/stamp.ts';
 import { assert } from '../errors.ts';
 import { burialOf, graveGraph, mergedGrave } from '../leaderless/core/graves.ts';

@@ -3,9 +3,9 @@
  * then forgotten. Its key has only a digest of the id. leaderless/core/graves.ts explains its use.
  */
 
-import { decodeGraph, encodeGraph } from '../document/graph-codec.ts';
-import type { Revision } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
+import { decodeGraph, encodeGraph } from '../document/graph/graph-codec.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
 import { tombstonesGraph } from '../leaderless/core/graves.ts';
 
 /** An encoded graph begins with its version, which is lower than any digit that a revision can begin with. */

@@ -6,8 +6,8 @@
  */
 
 import { limits } from '../config.ts';
-import { stem } from '../document/graph-trimming.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
+import { stem } from '../document/graph/graph-trimming.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../errors.ts';
 import type { DocumentEdit, JudgedWrite } from './model.ts';
 import type { Head } from './records.ts';

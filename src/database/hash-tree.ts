@@ -12,8 +12,8 @@
  * The levels above are computed from the sums when they are compared. bucket-ids.ts lists the documents of a bucket.
  */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import { treeLeaves } from '../document/tree-projection.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { treeLeaves } from '../document/graph/tree-projection.ts';
 import { failure } from '../errors.ts';
 import { BucketSums } from '../leaderless/core/bucket-sums.ts';
 import { type Grave, graveOf } from '../leaderless/core/graves.ts';

@@ -1,7 +1,7 @@
 /** The revisions of one document with their parents and authors, for people who want to see how it came about. */
 
-import type { Revision } from '../document/revision.ts';
-import { isLeaf, type RevisionNode } from '../document/revision-graph.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { isLeaf, type RevisionNode } from '../document/graph/revision-graph.ts';
 import type { Stamp } from '../document/stamp.ts';
 import { keyKinds } from '../store/keys.ts';
 import { recordIn } from './explained-conflict.ts';

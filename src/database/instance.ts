@@ -1,4 +1,4 @@
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 
 /** As many hexadecimal digits as a JavaScript number holds exactly. */
 const hexDigits = 12;

@@ -3,7 +3,7 @@
  * replicas than this one has, before they are stored here or without storing them.
  */
 
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { tombstonesGraph } from '../leaderless/core/graves.ts';
 import { keyName } from '../store/keys.ts';
 import { wholeValue } from '../store/long-values.ts';

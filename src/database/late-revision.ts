@@ -14,10 +14,10 @@
  * changes nothing.
  */
 
-import type { Revision } from '../document/revision.ts';
-import { deriveRevision, digestOf, generationMax, generationOf } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
-import { emptyGraph, isLeaf, nodeOf, winnerOf } from '../document/revision-graph.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { deriveRevision, digestOf, generationMax, generationOf } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
+import { emptyGraph, isLeaf, nodeOf, winnerOf } from '../document/graph/revision-graph.ts';
 import { assert } from '../errors.ts';
 import { type ApplySettings, applyReplicated } from './apply.ts';
 import { recordOf } from './edited-revision.ts';

@@ -3,8 +3,8 @@
  * it becomes durable in the turn's batch.
  */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
 import {
   beforeAllStamps,
   compareStampTimes,

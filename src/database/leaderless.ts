@@ -1,7 +1,7 @@
 /** The part of a database that only leaderless ones have: a hash tree, stamps, graves, quarantine. */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
 import { assert } from '../errors.ts';
 import type { Grave } from '../leaderless/core/graves.ts';
 import { idDigestOf } from '../leaderless/core/hash-buckets.ts';

@@ -1,7 +1,7 @@
 /** Writes directly into this node's store, one turn after the other. */
 
-import type { Revision } from '../document/revision.ts';
-import { parseRevision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { parseRevision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds } from '../store/keys.ts';

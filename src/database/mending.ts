@@ -8,9 +8,9 @@
  * Revisions that only this replica had are joined too, if their bytes are readable.
  */
 
-import { markUnstored } from '../document/graph-trimming.ts';
-import { deriveRevision, digestOf, generationOf, type Revision } from '../document/revision.ts';
-import { isLeaf, nodeOf } from '../document/revision-graph.ts';
+import { markUnstored } from '../document/graph/graph-trimming.ts';
+import { deriveRevision, digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
+import { isLeaf, nodeOf } from '../document/graph/revision-graph.ts';
 import { tombstonesGraph } from '../leaderless/core/graves.ts';
 import type { Sums } from '../leaderless/core/hash-buckets.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';

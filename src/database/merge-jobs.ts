@@ -1,6 +1,6 @@
 /** Work on the contents of documents that can take long. Each job takes and gives plain data, so it runs alike in any thread. */
 
-import { withState } from '../document/live-text.ts';
+import { withState } from '../document/text/live-text.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { settleSides } from './merge-sides.ts';
 import { hasPage, pageBody, storedEdits } from './page-text.ts';

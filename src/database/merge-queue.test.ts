@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { limits } from '../config.ts';
-import { withState } from '../document/live-text.ts';
+import { withState } from '../document/text/live-text.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';

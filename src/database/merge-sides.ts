@@ -3,11 +3,16 @@
  * first answers with their names, and is then asked again with their contents.
  */
 
-import { decodeGraph, encodeGraph } from '../document/graph-codec.ts';
-import { mergeBase } from '../document/merge-base.ts';
-import { type MergeBase, type ResolvableLeaf, type Settlement, settleLeaves } from '../document/resolve.ts';
-import type { Revision } from '../document/revision.ts';
-import { ruleNamed, textRule } from '../document/text-rule.ts';
+import { decodeGraph, encodeGraph } from '../document/graph/graph-codec.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { mergeBase } from '../document/merge/merge-base.ts';
+import {
+  type MergeBase,
+  type ResolvableLeaf,
+  type Settlement,
+  settleLeaves,
+} from '../document/merge/resolve.ts';
+import { ruleNamed, textRule } from '../document/text/text-rule.ts';
 import { digest128 } from '../runtime/digest.ts';
 import type { BodyRecord, Head } from './records.ts';
 

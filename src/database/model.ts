@@ -1,7 +1,7 @@
 /** The types with which other parts (HTTP, the replicator) call the database. */
 
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import type { TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';

@@ -15,11 +15,16 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
-import { canonicalJson } from '../document/canonical-json.ts';
-import { followed, shortenLineEnds } from '../document/followed-text.ts';
-import { decodeGraph } from '../document/graph-codec.ts';
-import { readJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
+import { decodeGraph } from '../document/graph/graph-codec.ts';
+import { generationOf, type Revision } from '../document/graph/revision.ts';
+import { emptyGraph, nodeOf, type RevisionGraph } from '../document/graph/revision-graph.ts';
+import { isDerivedTombstone, mergedParentOf, treeLeaves } from '../document/graph/tree-projection.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
+import { readJsonText } from '../document/json/json-text.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { mergeBase } from '../document/merge/merge-base.ts';
+import { ancestryIn, commonAncestor } from '../document/merge/resolve.ts';
+import { followed, shortenLineEnds } from '../document/text/followed-text.ts';
 import {
   addEdits,
   copyOf,
@@ -30,14 +35,10 @@ import {
   plainTextOf,
   type TextRevision,
   textWith,
-} from '../document/live-text.ts';
-import { mergeBase } from '../document/merge-base.ts';
-import { certainMerge, withoutText } from '../document/merged-text.ts';
-import { ancestryIn, commonAncestor } from '../document/resolve.ts';
-import { generationOf, type Revision } from '../document/revision.ts';
-import { emptyGraph, nodeOf, type RevisionGraph } from '../document/revision-graph.ts';
-import { noteClashes } from '../document/text-clashes.ts';
-import { textRule } from '../document/text-rule.ts';
+} from '../document/text/live-text.ts';
+import { certainMerge, withoutText } from '../document/text/merged-text.ts';
+import { noteClashes } from '../document/text/text-clashes.ts';
+import { textRule } from '../document/text/text-rule.ts';
 import {
   guessesOf,
   keepSources,
@@ -45,9 +46,8 @@ import {
   noteShownGuess,
   noteSources,
   sourcesOf,
-} from '../document/text-sources.ts';
-import { editsBeyond, editsOfAll } from '../document/text-states.ts';
-import { isDerivedTombstone, mergedParentOf, treeLeaves } from '../document/tree-projection.ts';
+} from '../document/text/text-sources.ts';
+import { editsBeyond, editsOfAll } from '../document/text/text-states.ts';
 import { digest128 as digest } from '../runtime/digest.ts';
 import type { Needs } from './merge-sides.ts';
 import type { BodyRecord } from './records.ts';

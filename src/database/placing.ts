@@ -3,9 +3,9 @@
  * revision's into a record of its own. When a graph grows or shrinks, another revision may win, and bodies then move.
  */
 
-import { stem } from '../document/graph-trimming.ts';
-import type { Revision } from '../document/revision.ts';
-import { nodeOf, type RevisionGraph, winnerOf } from '../document/revision-graph.ts';
+import { stem } from '../document/graph/graph-trimming.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { nodeOf, type RevisionGraph, winnerOf } from '../document/graph/revision-graph.ts';
 import { assert } from '../errors.ts';
 import { exhume } from './forgetting.ts';
 import type { BodyRecord, Head } from './records.ts';

@@ -8,9 +8,9 @@
  */
 
 import type { RenderableDocument } from '../document/document.ts';
-import { digestOf, generationOf, type Revision } from '../document/revision.ts';
-import { isLeaf, nodeOf } from '../document/revision-graph.ts';
-import { pathOf } from '../document/revision-path.ts';
+import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
+import { isLeaf, nodeOf } from '../document/graph/revision-graph.ts';
+import { pathOf } from '../document/graph/revision-path.ts';
 import { TercetError } from '../errors.ts';
 import { type ApplySettings, ancestorsAttachments, joinedHead, resolveEdit } from './apply.ts';
 import { recordOf, settleAttachments } from './edited-revision.ts';

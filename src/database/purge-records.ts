@@ -1,6 +1,6 @@
 /** Records of the last purges: which revisions of which documents they removed. */
 
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';

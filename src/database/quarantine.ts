@@ -9,7 +9,7 @@
  */
 
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { after, bodyKeyParts, keyKinds } from '../store/keys.ts';

@@ -1,16 +1,16 @@
 /** Reads documents. Reads are synchronous, and each answer shows one moment of the committed state. */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import { parseRevision } from '../document/revision.ts';
-import { emptyGraph, indexOfRevision, nodeOf, type RevisionGraph } from '../document/revision-graph.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { parseRevision } from '../document/graph/revision.ts';
+import { emptyGraph, indexOfRevision, nodeOf, type RevisionGraph } from '../document/graph/revision-graph.ts';
 import {
   endsWithoutWayBack,
   latestLeavesOf,
   missing,
   pathOf,
   pathOfDerived,
-} from '../document/revision-path.ts';
-import { mergedParentOf, treeLeaves } from '../document/tree-projection.ts';
+} from '../document/graph/revision-path.ts';
+import { mergedParentOf, treeLeaves } from '../document/graph/tree-projection.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds } from '../store/keys.ts';

@@ -11,10 +11,10 @@
  */
 
 import type { AttachmentStub } from '../document/document.ts';
-import { countNodes } from '../document/graph-codec.ts';
-import { LargeGraphs } from '../document/large-graphs.ts';
-import type { Revision } from '../document/revision.ts';
-import type { RevisionGraph } from '../document/revision-graph.ts';
+import { countNodes } from '../document/graph/graph-codec.ts';
+import { LargeGraphs } from '../document/graph/large-graphs.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import type { RevisionGraph } from '../document/graph/revision-graph.ts';
 import type { Stamp } from '../document/stamp.ts';
 import { readU48, writeU48 } from '../store/keys.ts';
 import { isLong } from '../store/long-values.ts';

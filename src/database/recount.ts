@@ -9,8 +9,8 @@
  *     counted 7 documents │ noted 8 at that moment │ two are written meanwhile: 10 │ the turn makes it 9
  */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import { isInConflict } from '../document/revision-graph.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { isInConflict } from '../document/graph/revision-graph.ts';
 import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from '../leaderless/core/hash-buckets.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { graveIdDigestOf, keyKinds, kindOf, numberOf, textOf } from '../store/keys.ts';

@@ -1,8 +1,8 @@
 /** Per-database settings, kept as one small JSON record. */
 
 import { limits } from '../config.ts';
-import { readJsonText, writeJsonText } from '../document/json-text.ts';
-import type { ResolverRule } from '../document/resolve.ts';
+import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
+import type { ResolverRule } from '../document/merge/resolve.ts';
 import type { SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {

@@ -1,9 +1,9 @@
 /** Compares the sides of a conflict, and shortens the differences to the size of an answer. */
 
-import { type Difference, differences, type FieldValue } from '../document/differences.ts';
-import { writeFieldPath } from '../document/field-paths.ts';
-import { readJsonText, writeJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
+import { writeFieldPath } from '../document/json/field-paths.ts';
+import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { type Difference, differences, type FieldValue } from '../document/merge/differences.ts';
 import type { BodyRecord } from './records.ts';
 
 const differencesMax = 100;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { Database } from './database.ts';

@@ -1,10 +1,10 @@
-/** Settles siblings in the turn that makes them, by the rule of a leaderless database (document/resolve.ts). */
+/** Settles siblings in the turn that makes them, by the rule of a leaderless database (document/merge/resolve.ts). */
 
-import { mergeBase } from '../document/merge-base.ts';
-import { type MergeBase, type ResolvableLeaf, resolve } from '../document/resolve.ts';
-import { type Digest, generationMax, generationOf, type Revision } from '../document/revision.ts';
-import { addRevision, nodeOf, type RevisionNode } from '../document/revision-graph.ts';
-import { textRule } from '../document/text-rule.ts';
+import { type Digest, generationMax, generationOf, type Revision } from '../document/graph/revision.ts';
+import { addRevision, nodeOf, type RevisionNode } from '../document/graph/revision-graph.ts';
+import { mergeBase } from '../document/merge/merge-base.ts';
+import { type MergeBase, type ResolvableLeaf, resolve } from '../document/merge/resolve.ts';
+import { textRule } from '../document/text/text-rule.ts';
 import { assert } from '../errors.ts';
 import { settle } from './placing.ts';
 import type { Head } from './records.ts';

@@ -11,7 +11,7 @@
  * 3. A write that makes a document smaller passes, so that a user can make room.
  */
 
-import { digestOf, generationOf } from '../document/revision.ts';
+import { digestOf, generationOf } from '../document/graph/revision.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { yieldIfDue } from '../runtime/time-slices.ts';
 import { ArrivingContent, type BlobContent } from './blobs.ts';

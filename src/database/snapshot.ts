@@ -6,8 +6,8 @@
  * held back, so no leaf is forgotten.
  */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import { treeLeaves } from '../document/tree-projection.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { treeLeaves } from '../document/graph/tree-projection.ts';
 import { keyKinds, textOf } from '../store/keys.ts';
 import type { DocumentRevision } from './model.ts';
 import { openRevisions, type ReadContext } from './reads.ts';

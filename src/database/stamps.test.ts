@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { compareStamps, type Stamp } from '../document/stamp.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore } from '../store/memory-store.ts';

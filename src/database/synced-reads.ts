@@ -1,6 +1,6 @@
 /** Reads a document in the form for devices. */
 
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { authorOf } from '../document/stamp.ts';
 import { goneDocument, type SyncedDocument, syncedDocument } from '../document/synced-document.ts';
 import { keyKinds } from '../store/keys.ts';

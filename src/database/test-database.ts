@@ -1,7 +1,7 @@
 /** A database in a memory store for the tests of this folder, and short functions for writing to it. */
 
 import { parseDocument } from '../document/document.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { digest128 } from '../runtime/digest.ts';

@@ -1,10 +1,10 @@
 /** The history of a document's text, as `GET /{db}/_collaborate/{id}` shows it. */
 
-import { readJsonText } from '../document/json-text.ts';
-import type { JsonObject } from '../document/json-values.ts';
-import { changesBetween, textAt, type Version, versionsOf } from '../document/live-history.ts';
-import { openBody } from '../document/live-text.ts';
-import { clashesOf } from '../document/text-clashes.ts';
+import { readJsonText } from '../document/json/json-text.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { changesBetween, textAt, type Version, versionsOf } from '../document/text/live-history.ts';
+import { openBody } from '../document/text/live-text.ts';
+import { clashesOf } from '../document/text/text-clashes.ts';
 import { digest128 } from '../runtime/digest.ts';
 
 export interface HistoryQuestion {

@@ -1,11 +1,11 @@
 /**
- * Gives the edits of texts their state for Yjs (document/live-text.ts). That can take seconds, and a turn cannot wait. So a turn
+ * Gives the edits of texts their state for Yjs (document/text/live-text.ts). That can take seconds, and a turn cannot wait. So a turn
  * does only a little of it. It sends the other edits back like writes that must be judged again, and they return with their states:
  *
  *     edit ──► turn: too much ──► a thread makes the state ──► turn: written
  */
 
-import { mayGetState } from '../document/live-text.ts';
+import { mayGetState } from '../document/text/live-text.ts';
 import type { TercetError } from '../errors.ts';
 import { doJob, type TextEdit } from './merge-jobs.ts';
 import { inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';

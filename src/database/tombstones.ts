@@ -1,7 +1,7 @@
 /** Deleted documents in the order of the changes feed. The caller decides which of them may be forgotten. */
 
-import type { Revision } from '../document/revision.ts';
-import { hasDerivedForm } from '../document/tree-projection.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import { keyKinds, numberOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';
 import type { DocumentContext } from './reads.ts';

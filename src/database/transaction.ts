@@ -1,7 +1,7 @@
 /** Tries a transaction on the documents of a turn. replication/transaction.ts decides, and this file gives it the facts. */
 
-import { generationOf, type Revision } from '../document/revision.ts';
-import { nodeOf } from '../document/revision-graph.ts';
+import { generationOf, type Revision } from '../document/graph/revision.ts';
+import { nodeOf } from '../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { decideTransaction, type WriteTrace } from '../replication/transaction.ts';
 import { type ApplySettings, applyEdits } from './apply.ts';

@@ -7,8 +7,9 @@
  * of a turn before its batch is durable.
  */
 
-import type { Digest, Revision } from '../document/revision.ts';
-import { isInConflict } from '../document/revision-graph.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
+import { isInConflict } from '../document/graph/revision-graph.ts';
+import { mayHaveMoreLeaves, treeLeaves } from '../document/graph/tree-projection.ts';
 import {
   beforeAllStamps,
   laterStampTime,
@@ -17,7 +18,6 @@ import {
   type StampTime,
   stampedAuthor,
 } from '../document/stamp.ts';
-import { mayHaveMoreLeaves, treeLeaves } from '../document/tree-projection.ts';
 import { isLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds, keyName } from '../store/keys.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { applyEdit, applyTogether } from './apply.ts';
 import type { Database } from './database.ts';

@@ -5,11 +5,17 @@
  */
 
 import type { AttachmentStub } from '../document/document.ts';
-import { type Digest, digestOf, generationOf, type Revision, revisionOf } from '../document/revision.ts';
-import { nodeOf, type RevisionGraph } from '../document/revision-graph.ts';
-import { pathOf, pathOfDerived } from '../document/revision-path.ts';
+import {
+  type Digest,
+  digestOf,
+  generationOf,
+  type Revision,
+  revisionOf,
+} from '../document/graph/revision.ts';
+import { nodeOf, type RevisionGraph } from '../document/graph/revision-graph.ts';
+import { pathOf, pathOfDerived } from '../document/graph/revision-path.ts';
+import { derivedTombstone, treeLeaves } from '../document/graph/tree-projection.ts';
 import type { Stamp } from '../document/stamp.ts';
-import { derivedTombstone, treeLeaves } from '../document/tree-projection.ts';
 import { keyKinds } from '../store/keys.ts';
 import { recordOf } from './edited-revision.ts';
 import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from './model.ts';

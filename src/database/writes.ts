@@ -3,7 +3,7 @@
  * database and all code above it work the same with both.
  */
 
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { BlobContent } from './blobs.ts';
 import type {
   Author,

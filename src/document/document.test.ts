@@ -10,7 +10,7 @@ import {
   type RenderOptions,
   renderDocument,
 } from './document.ts';
-import type { Revision } from './revision.ts';
+import type { Revision } from './graph/revision.ts';
 
 const limits: DocumentLimits = { depthMax: 8, documentIdBytesMax: 64, attachmentNameBytesMax: 32 };
 

@@ -10,11 +10,11 @@
 
 import { failure } from '../errors.ts';
 import { parseAttachments } from './attachment-input.ts';
-import { canonicalJson, canonicalMembers } from './canonical-json.ts';
+import { parseRevision, type Revision, revisionOf } from './graph/revision.ts';
 import { withFieldsInOrder } from './index-definition.ts';
-import { namesInOrder } from './json-reader.ts';
-import { isJsonObject, type JsonObject, utf8Length } from './json-values.ts';
-import { parseRevision, type Revision, revisionOf } from './revision.ts';
+import { canonicalJson, canonicalMembers } from './json/canonical-json.ts';
+import { namesInOrder } from './json/json-reader.ts';
+import { isJsonObject, type JsonObject, utf8Length } from './json/json-values.ts';
 import { type Stamp, stampFrom } from './stamp.ts';
 
 /** The description of one attachment in a stored revision. The content is stored once for each database, under `blob`. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { canonicalJson } from './canonical-json.ts';
 import { withFieldsInOrder } from './index-definition.ts';
+import { canonicalJson } from './json/canonical-json.ts';
 
 function told(body: object): string {
   return Buffer.from(withFieldsInOrder(Buffer.from(canonicalJson(body, 9)))).toString();

@@ -6,8 +6,8 @@
  *     {"map":{"fields":{"year":"asc","title":"asc"}},"options":{"def":{"fields":["year","title"]}}}      as clients get it
  */
 
-import { canonicalJson } from './canonical-json.ts';
-import { isJsonObject, type JsonObject } from './json-values.ts';
+import { canonicalJson } from './json/canonical-json.ts';
+import { isJsonObject, type JsonObject } from './json/json-values.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

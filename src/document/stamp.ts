@@ -11,7 +11,7 @@
  * Reference: Kulkarni et al., Logical Physical Clocks and Consistent Snapshots (2014), figure 5.
  */
 
-import { isJsonObject } from './json-values.ts';
+import { isJsonObject } from './json/json-values.ts';
 
 /** Ordered by time, then counter, then node, so that no two different stamps are equal. */
 export interface Stamp {

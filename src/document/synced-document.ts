@@ -8,9 +8,9 @@
  */
 
 import type { AttachmentStub } from './document.ts';
-import { commonAncestor } from './resolve.ts';
-import { generationOf, type Revision } from './revision.ts';
-import { emptyGraph, graphOf, type RevisionGraph, type RevisionNode } from './revision-graph.ts';
+import { generationOf, type Revision } from './graph/revision.ts';
+import { emptyGraph, graphOf, type RevisionGraph, type RevisionNode } from './graph/revision-graph.ts';
+import { commonAncestor } from './merge/resolve.ts';
 
 /** A revision with its content. */
 export interface Version {

@@ -1,6 +1,6 @@
 /** Runs validations and filters of design documents inside of their thread. Each design document has its own sandbox. */
 
-import type { JsonObject } from '../document/json-values.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { functionName, notCompiled } from './function-names.ts';
 import {
   type FunctionPath,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DesignText, DocumentRevision } from '../database/model.ts';
 import { bodyOf, edit, openTestDatabases, revisionOf } from '../database/test-database.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors.ts';
 import { NodeFunctions } from './node-functions.ts';
 import { functionLimits } from './sandbox.ts';

@@ -4,7 +4,7 @@
  *     {"newDoc": {"title": {"$type": "string"}}, "$or": [{"oldDoc": null}, {"oldDoc.locked": false}]}
  */
 
-import type { JsonObject } from '../document/json-values.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { TercetError } from '../errors.ts';
 import { compileSelector } from '../query/selector.ts';
 import { notCompiled } from './function-names.ts';

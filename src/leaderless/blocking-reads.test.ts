@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import type { Database } from '../database/database.ts';
 import { openLeaderlessDatabase, write } from '../database/test-database.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { settingsFrom } from './core/presets.ts';

@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { bodyOf, edit, revisionOf } from '../database/test-database.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { until } from '../peers/test-peers.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
 import { closeReplicaNodes, type ReplicaNode, startReplicas } from './test-replicas.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { WholeRevision } from '../database/whole-documents.ts';
-import { type Revision, revisionOf } from '../document/revision.ts';
-import { graphOf } from '../document/revision-graph.ts';
+import { type Revision, revisionOf } from '../document/graph/revision.ts';
+import { graphOf } from '../document/graph/revision-graph.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 import {
   decodeDigests,

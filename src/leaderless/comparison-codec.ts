@@ -6,11 +6,11 @@
  *                            │ u8 2: u32 count, u32 bucket each │ u32 count, 8 bytes of mark each
  *   answer     u8 0: equal │ u8 1: 8 bytes of sum each │ u8 2: u32 count, 8 bytes of mark each │ entries
  *   entry      u8 0: utf8 id │ u16 leaves, utf8 each
- *              u8 1: 16 bytes of digest of the id │ u32 graph, as document/graph-codec.ts writes it
+ *              u8 1: 16 bytes of digest of the id │ u32 graph, as document/graph/graph-codec.ts writes it
  */
 
-import { encodeGraph } from '../document/graph-codec.ts';
-import type { Revision } from '../document/revision.ts';
+import { encodeGraph } from '../document/graph/graph-codec.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 import type { Answer, Question } from './core/anti-entropy.ts';

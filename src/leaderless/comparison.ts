@@ -5,7 +5,7 @@
 
 import { committedOf } from '../database/leaderless.ts';
 import { type WholeRevision, wholeDocument } from '../database/whole-documents.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { assert, TercetError } from '../errors.ts';
 import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';

@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
 import { bodyOf, edit, revisionOf, write } from '../database/test-database.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { closeReplicaNodes, type ReplicaNode, startReplica, startReplicas } from './test-replicas.ts';
 

@@ -12,7 +12,7 @@ import {
   type WholeRevision,
   wholeDocument,
 } from '../database/whole-documents.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { batchBytesMax } from './core/batches.ts';
 import { digestOfLeaves } from './core/hash-buckets.ts';
 import { loadOf } from './delivery.ts';

@@ -5,7 +5,7 @@ import { committedOf } from '../database/leaderless.ts';
 import { togetherWhileRoom } from '../database/siblings.ts';
 import { inTurns } from '../database/turn-cost.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors.ts';
 import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';

@@ -1,7 +1,7 @@
 /** The rare questions between replicas, as JSON. */
 
-import { DamagedGraphError } from '../document/graph-bytes.ts';
-import { decodeGraph, encodeGraph } from '../document/graph-codec.ts';
+import { DamagedGraphError } from '../document/graph/graph-bytes.ts';
+import { decodeGraph, encodeGraph } from '../document/graph/graph-codec.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 import type { ReplicaStanding } from '../services/leaderless-services.ts';
 import { type Grave, graveOf } from './core/graves.ts';
@@ -20,7 +20,7 @@ export interface ToldStanding extends ReplicaStanding {
 
 export interface ToldGrave {
   readonly idDigest: string;
-  /** In base64, as document/graph-codec.ts writes it. */
+  /** In base64, as document/graph/graph-codec.ts writes it. */
   readonly graph: string;
 }
 

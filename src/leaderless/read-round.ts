@@ -8,7 +8,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
-import type { Digest, Revision } from '../document/revision.ts';
+import type { Digest, Revision } from '../document/graph/revision.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { DocumentName, ToldDigest } from './answer-codec.ts';
 import type { Reply } from './call-batches.ts';

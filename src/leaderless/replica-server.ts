@@ -11,8 +11,8 @@ import { settlingTogether, togetherWhileRoom } from '../database/siblings.ts';
 import type { Turn } from '../database/turn.ts';
 import { inTurns } from '../database/turn-cost.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
-import { revisionOf } from '../document/revision.ts';
-import { nodeOf } from '../document/revision-graph.ts';
+import { revisionOf } from '../document/graph/revision.ts';
+import { nodeOf } from '../document/graph/revision-graph.ts';
 import { TercetError } from '../errors.ts';
 import { isLost, unlessLost } from '../store/changed-on-disk.ts';
 import {

@@ -16,7 +16,7 @@ import {
   writeRevision,
 } from '../cluster/revision-bytes.ts';
 import type { WholeRevision } from '../database/whole-documents.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 

@@ -1,6 +1,6 @@
 /** Connects write-round.ts and read-round.ts to the services of a real node. */
 
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Delivery } from './delivery.ts';
 import type { Handoff } from './handoff.ts';

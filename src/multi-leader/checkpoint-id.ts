@@ -5,8 +5,8 @@
  */
 
 import { limits } from '../config.ts';
-import { canonicalJson } from '../document/canonical-json.ts';
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
 import { filterWish } from '../services/functions.ts';
 import type { ReplicationEndpoint } from './endpoint.ts';
 import { type EndSpec, type ReplicationRequest, replicationIdOf } from './replication-request.ts';

@@ -1,7 +1,7 @@
 /** One end of a replication: a database of this node or of another server. The job treats both in the same way. */
 
 import type { RevisionPath } from '../document/document.ts';
-import type { Revision } from '../document/revision.ts';
+import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
 import { TercetError } from '../errors.ts';
 import type { Checkpoint } from './core/checkpoint.ts';

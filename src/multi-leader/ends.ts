@@ -4,7 +4,7 @@ import type { Databases } from '../database/databases.ts';
 import { instanceOf } from '../database/instance.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { replicationDefault } from '../database/replication-default.ts';
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { DesignFunctions } from '../services/functions.ts';
 import type { Wholeness } from '../services/wholeness.ts';

@@ -10,7 +10,7 @@ import { Agent as HttpAgent, request as httpRequest } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { readJsonText } from '../document/json-text.ts';
+import { readJsonText } from '../document/json/json-text.ts';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import { ContentFault, EndpointFault } from './endpoint.ts';

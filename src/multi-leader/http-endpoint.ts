@@ -5,8 +5,8 @@
  */
 
 import { limits } from '../config.ts';
-import { canonicalJson } from '../document/canonical-json.ts';
-import { parseRevision } from '../document/revision.ts';
+import { parseRevision } from '../document/graph/revision.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
 import {

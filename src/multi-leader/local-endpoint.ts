@@ -13,8 +13,8 @@ import type {
   ReplicatedRevision,
 } from '../database/model.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
-import { readJsonText } from '../document/json-text.ts';
-import { digestOf, generationOf, type Revision } from '../document/revision.ts';
+import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
+import { readJsonText } from '../document/json/json-text.ts';
 import { TercetError } from '../errors.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { SharedSelector } from '../selectors/shared-selector.ts';

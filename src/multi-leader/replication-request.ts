@@ -2,8 +2,8 @@
 
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { limits } from '../config.ts';
-import { canonicalJson } from '../document/canonical-json.ts';
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
 import { failure } from '../errors.ts';
 import { replicationId } from './core/checkpoint.ts';
 import type { ChangesSelection } from './endpoint.ts';

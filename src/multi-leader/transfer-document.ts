@@ -6,7 +6,7 @@
 import { limits } from '../config.ts';
 import { checkContentType } from '../document/attachment-input.ts';
 import { parseDocument } from '../document/document.ts';
-import { generationOf, type Revision } from '../document/revision.ts';
+import { generationOf, type Revision } from '../document/graph/revision.ts';
 import { failure, TercetError } from '../errors.ts';
 import {
   EndpointFault,

@@ -1,6 +1,6 @@
 /** Finds a value in a long list, where texts that collate alike count as equal, without comparing it with each item. */
 
-import { isPlainValue } from '../document/json-values.ts';
+import { isPlainValue } from '../document/json/json-values.ts';
 import { compareCollated } from './collation.ts';
 
 /** Two different texts of these characters never collate alike. */

@@ -10,8 +10,8 @@
  * Left out: `$text`, which needs a text index. The operators themselves are in selector-operators.ts.
  */
 
-import { parseFieldPath, valueAt } from '../document/field-paths.ts';
-import { isJsonObject } from '../document/json-values.ts';
+import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequest, type TercetError } from '../errors.ts';
 import { badArgument, type ValueMatcher, valueOperator } from './selector-operators.ts';
 

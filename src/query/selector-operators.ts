@@ -1,6 +1,6 @@
 /** The operators of Mango selectors that test a single value. */
 
-import { isJsonObject } from '../document/json-values.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequest, type TercetError } from '../errors.ts';
 import { collatedSet } from './collated-set.ts';
 import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from './collation.ts';

@@ -12,7 +12,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import * as tls from 'node:tls';
 import { OptionsError } from '../config.ts';
-import { markedEncoding } from '../document/text-encoding.ts';
+import { markedEncoding } from '../document/text/text-encoding.ts';
 import type { Log } from './log.ts';
 import type { Clock } from './ports.ts';
 

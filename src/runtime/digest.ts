@@ -1,6 +1,6 @@
 import * as crypto from 'node:crypto';
 import { createHash } from 'node:crypto';
-import type { Digest } from '../document/revision.ts';
+import type { Digest } from '../document/graph/revision.ts';
 
 // crypto.hash (Node 20.12 and later) makes no Hash object, which is about twice as fast on short inputs.
 const sha256: (bytes: Uint8Array) => string =

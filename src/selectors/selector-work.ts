@@ -1,6 +1,6 @@
 /** Everything that a node does with a client's selector. Inputs and results are plain data, so any thread can do the work. */
 
-import type { JsonObject } from '../document/json-values.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { type Covering, coveringOf } from '../query/mango/covering.ts';
 import { fieldsOf, normalSelector } from '../query/mango/normal-selector.ts';
 import {

@@ -8,8 +8,8 @@
  */
 
 import { limits } from '../config.ts';
-import { withPlainNumbers } from '../document/exact-number.ts';
-import type { JsonObject } from '../document/json-values.ts';
+import { withPlainNumbers } from '../document/json/exact-number.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, isErrorCode } from '../errors.ts';
 import type { Covering } from '../query/mango/covering.ts';
 import { type FieldIndex, type IndexScan, isNamed, type Plan } from '../query/mango/planner.ts';

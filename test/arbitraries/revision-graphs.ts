@@ -6,13 +6,13 @@ import {
   generationOf,
   normalizedParents,
   revisionOf,
-} from '../../src/document/revision.ts';
+} from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyGraph,
   type RevisionGraph,
   type RevisionNode,
-} from '../../src/document/revision-graph.ts';
+} from '../../src/document/graph/revision-graph.ts';
 
 const hexDigest = fc
   .array(fc.integer({ min: 0, max: 15 }), { minLength: 32, maxLength: 32 })

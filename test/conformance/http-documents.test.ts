@@ -2,7 +2,7 @@
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import { type Reply, startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { emptyText, storedText } from '../../src/document/live-text.ts';
+import { emptyText, storedText } from '../../src/document/text/live-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openPages, type World } from './live-world.ts';
 

@@ -11,7 +11,7 @@ import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
 import type { AckSettings, Replication } from '../../src/database/model.ts';
 import { arrival, collect, edit } from '../../src/database/test-database.ts';
-import type { Revision } from '../../src/document/revision.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
 import { settingsFrom } from '../../src/leaderless/core/presets.ts';
 import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
 import { transfer } from '../../src/log/state-transfer/test-state-transfer.ts';

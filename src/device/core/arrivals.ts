@@ -3,10 +3,10 @@
  * A short history that does not reach the device's own would look like a conflict: the entry then becomes stale, and waits for all.
  */
 
-import { withoutRevisions } from '../../document/graph-trimming.ts';
-import { lineageOf } from '../../document/resolve.ts';
-import { generationOf, type Revision } from '../../document/revision.ts';
-import { isLeaf, nodeOf, type RevisionGraph, union } from '../../document/revision-graph.ts';
+import { withoutRevisions } from '../../document/graph/graph-trimming.ts';
+import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { isLeaf, nodeOf, type RevisionGraph, union } from '../../document/graph/revision-graph.ts';
+import { lineageOf } from '../../document/merge/resolve.ts';
 import { readHistory, type SyncedDocument, sidesOf } from '../../document/synced-document.ts';
 import {
   type Entry,

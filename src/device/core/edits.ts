@@ -1,10 +1,10 @@
 /** Makes revisions on a device, with the same ids that a node would give them. */
 
-import { canonicalJson } from '../../document/canonical-json.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import type { JsonObject } from '../../document/json-values.ts';
-import { deriveRevision, normalizedParents, type Revision } from '../../document/revision.ts';
-import { graphOf, isLeaf, nodeOf, union } from '../../document/revision-graph.ts';
+import { deriveRevision, normalizedParents, type Revision } from '../../document/graph/revision.ts';
+import { graphOf, isLeaf, nodeOf, union } from '../../document/graph/revision-graph.ts';
+import { canonicalJson } from '../../document/json/canonical-json.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { readHistory } from '../../document/synced-document.ts';
 import { type Entry, type HeldVersion, versionIn, type Writing, withGraph } from './entry.ts';
 

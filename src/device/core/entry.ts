@@ -7,10 +7,10 @@
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  */
 
-import { stem, withoutRevisions } from '../../document/graph-trimming.ts';
-import type { Digest, Revision } from '../../document/revision.ts';
-import type { RevisionGraph, RevisionNode } from '../../document/revision-graph.ts';
-import { latestLeavesOf } from '../../document/revision-path.ts';
+import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import type { RevisionGraph, RevisionNode } from '../../document/graph/revision-graph.ts';
+import { latestLeavesOf } from '../../document/graph/revision-path.ts';
 import {
   baseOfSides,
   readHistory,
@@ -19,7 +19,7 @@ import {
   type Version,
   writeHistory,
 } from '../../document/synced-document.ts';
-import type { TextRule } from '../../document/text-rule.ts';
+import type { TextRule } from '../../document/text/text-rule.ts';
 
 export interface HeldVersion extends Version {
   readonly isOwn?: boolean | undefined;

@@ -5,11 +5,11 @@
  * thousand devices need not send the same merge.
  */
 
-import { mergeBase } from '../../document/merge-base.ts';
-import { type ResolvableLeaf, settleLeaves } from '../../document/resolve.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { derivedTombstone } from '../../document/graph/tree-projection.ts';
+import { mergeBase } from '../../document/merge/merge-base.ts';
+import { type ResolvableLeaf, settleLeaves } from '../../document/merge/resolve.ts';
 import { readHistory, type Version } from '../../document/synced-document.ts';
-import { derivedTombstone } from '../../document/tree-projection.ts';
 import { bytesOf, textOf, withOwn } from './edits.ts';
 import { type Entry, sidesIn, versionIn, type Writing } from './entry.ts';
 

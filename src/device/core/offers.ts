@@ -4,11 +4,11 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import type { Revision } from '../../document/revision.ts';
-import { graphOf, nodeOf, type RevisionNode } from '../../document/revision-graph.ts';
-import { pathOf } from '../../document/revision-path.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { graphOf, nodeOf, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import { pathOf } from '../../document/graph/revision-path.ts';
+import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { readHistory } from '../../document/synced-document.ts';
-import { hasDerivedForm } from '../../document/tree-projection.ts';
 import {
   type Entry,
   type HeldVersion,

@@ -1,6 +1,6 @@
 /** Turns a part of an answer of `_sync`, up to a mark, into one change of the replica. */
 
-import { isLeaf } from '../../document/revision-graph.ts';
+import { isLeaf } from '../../document/graph/revision-graph.ts';
 import {
   readHistory,
   type SyncedDocument,

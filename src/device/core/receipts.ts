@@ -3,7 +3,7 @@
  * offers them to the next node, too. And while the device stays, that node needs no path beyond them.
  */
 
-import { digestOf, type Revision } from '../../document/revision.ts';
+import { digestOf, type Revision } from '../../document/graph/revision.ts';
 import { type Offer, unsentAgain } from './offers.ts';
 import type { Change, Pages } from './pages.ts';
 

@@ -8,11 +8,11 @@
  * typing without a network makes one revision.
  */
 
-import type { JsonObject } from '../../document/json-values.ts';
-import { resolve } from '../../document/resolve.ts';
-import type { Revision } from '../../document/revision.ts';
-import { graphOf, nodeOf } from '../../document/revision-graph.ts';
-import { readStoredJson } from '../../document/stored-json.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { graphOf, nodeOf } from '../../document/graph/revision-graph.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
+import { readStoredJson } from '../../document/json/stored-json.ts';
+import { resolve } from '../../document/merge/resolve.ts';
 import { readHistory, type Version } from '../../document/synced-document.ts';
 import { bodyOf, type Edit, edit, parentsFor, textOf } from './edits.ts';
 import { type Entry, sideAfter, versionIn, type Writing, withGraph } from './entry.ts';

@@ -1,8 +1,8 @@
 /** The conflicts that no rule has settled, in the form that the client gives them. */
 
 import type { Call, Conflict } from '../../client/shapes.ts';
-import { differences, type FieldValue } from '../../document/differences.ts';
-import { writeFieldPath } from '../../document/field-paths.ts';
+import { writeFieldPath } from '../../document/json/field-paths.ts';
+import { differences, type FieldValue } from '../../document/merge/differences.ts';
 import { baseOfSides, readHistory, type Version } from '../../document/synced-document.ts';
 import { type Entry, sidesIn, versionIn } from '../core/entry.ts';
 import type { OpenDatabase } from './open-database.ts';

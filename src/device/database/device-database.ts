@@ -3,7 +3,7 @@
 import { hasStatus, isPassing, NoAnswerError, refusal } from '../../client/client-errors.ts';
 import type { Call } from '../../client/shapes.ts';
 import { pause } from '../../client/waiting.ts';
-import { parseRevision, type Revision } from '../../document/revision.ts';
+import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { edit } from '../core/edits.ts';
 import { type Entry, sideAfter } from '../core/entry.ts';
 import { merged } from '../core/merges.ts';

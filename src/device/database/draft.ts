@@ -6,7 +6,7 @@
 import { randomHex } from '../../client/random-names.ts';
 import type { Id } from '../../client/shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { sideAfter } from '../core/entry.ts';
 import { type Save, save } from '../core/saves.ts';
 import { onPage } from '../ports/browser.ts';

@@ -3,7 +3,7 @@
 import { ConflictError, RequestError, refusal } from '../../client/client-errors.ts';
 import { documentPath } from '../../client/paths.ts';
 import type { ReadOptions, WriteOptions } from '../../client/shapes.ts';
-import { isJsonObject } from '../../document/json-values.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
 import { compileCondition, type Matcher } from '../../query/conditions.ts';
 import { bodyOf, bytesOf } from '../core/edits.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/shapes.ts';
 import { pause } from '../../client/waiting.ts';
-import { parseFieldPath, valueAt } from '../../document/field-paths.ts';
+import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
 import { compareCodeUnits, compareCollated } from '../../query/collation.ts';
 import { sidesIn } from '../core/entry.ts';
 import { asRefusal, matcherOf } from './input.ts';

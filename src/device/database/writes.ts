@@ -5,7 +5,7 @@ import { attachmentPath } from '../../client/paths.ts';
 import { ascendingId } from '../../client/random-names.ts';
 import type { New, Written } from '../../client/shapes.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { parseRevision, type Revision } from '../../document/revision.ts';
+import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { adopt } from '../core/arrivals.ts';
 import { edit, parentsFor } from '../core/edits.ts';
 import { type Entry, sidesIn, versionIn } from '../core/entry.ts';

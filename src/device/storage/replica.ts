@@ -5,7 +5,7 @@
 
 import { randomHex } from '../../client/random-names.ts';
 import { digest128 } from '../../client/sha256.ts';
-import type { TextRule } from '../../document/text-rule.ts';
+import type { TextRule } from '../../document/text/text-rule.ts';
 import { adopt } from '../core/arrivals.ts';
 import { type Entry, isIrreplaceable, type Writing } from '../core/entry.ts';
 import { type Change, type Facts, type Page, Pages, type Rewrite } from '../core/pages.ts';
@@ -92,7 +92,7 @@ export class Replica extends Listeners<readonly string[]> {
   /** Loads Yjs if the rule needs it. While that fails, edits are stored as plain texts, and the nodes merge them. */
   async loadRule(rule = this.pages.facts.rule): Promise<void> {
     if (this.#textRule || (this.options.resolver ?? rule) !== 'text') return;
-    await import('../../document/text-rule.ts').then(({ textRule }) => {
+    await import('../../document/text/text-rule.ts').then(({ textRule }) => {
       this.#textRule = textRule;
     }, this.options.onFault);
   }

@@ -5,10 +5,10 @@
 
 import { type Doc, getState, type Snapshot, type Transaction } from 'yjs';
 import { digest128 } from '../../client/sha256.ts';
-import { addVersion, textAt, versionsOf } from '../../document/live-history.ts';
-import { textWith } from '../../document/live-text.ts';
-import { historyName, type Span, sign, signaturesOf } from '../../document/signatures.ts';
-import { writeAs } from '../../document/text-states.ts';
+import { addVersion, textAt, versionsOf } from '../../document/text/live-history.ts';
+import { textWith } from '../../document/text/live-text.ts';
+import { historyName, type Span, sign, signaturesOf } from '../../document/text/signatures.ts';
+import { writeAs } from '../../document/text/text-states.ts';
 
 const stretchMs = 60_000;
 /** A longer deletion begins a stretch, so that the history has the deleted words even when they were just typed. */

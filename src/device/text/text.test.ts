@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Conflict } from '../../client/shapes.ts';
-import { addVersion } from '../../document/live-history.ts';
-import { copyOf, emptyText, storedText } from '../../document/live-text.ts';
+import { addVersion } from '../../document/text/live-history.ts';
+import { copyOf, emptyText, storedText } from '../../document/text/live-text.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
 function open(name: string, value?: TextMembers) {

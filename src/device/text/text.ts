@@ -12,15 +12,15 @@
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
 import { digest128 } from '../../client/sha256.ts';
 import type { Conflict } from '../../client/shapes.ts';
-import { followed, shortenLineEnds } from '../../document/followed-text.ts';
-import type { JsonObject } from '../../document/json-values.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
+import { followed, shortenLineEnds } from '../../document/text/followed-text.ts';
 import {
   type Change,
   changesBetween,
   textAt,
   type Version,
   versionsOf,
-} from '../../document/live-history.ts';
+} from '../../document/text/live-history.ts';
 import {
   copyOf,
   emptyText,
@@ -32,13 +32,13 @@ import {
   sharedText,
   storedText,
   textMember,
-} from '../../document/live-text.ts';
-import { hasTextOrNone, mergedText } from '../../document/merged-text.ts';
-import { type Clash, clashesOf } from '../../document/text-clashes.ts';
-import { differences } from '../../document/text-differences.ts';
-import { aroundPictures } from '../../document/text-pieces.ts';
-import { noteGuess } from '../../document/text-sources.ts';
-import { editsOfAll } from '../../document/text-states.ts';
+} from '../../document/text/live-text.ts';
+import { hasTextOrNone, mergedText } from '../../document/text/merged-text.ts';
+import { type Clash, clashesOf } from '../../document/text/text-clashes.ts';
+import { differences } from '../../document/text/text-differences.ts';
+import { aroundPictures } from '../../document/text/text-pieces.ts';
+import { noteGuess } from '../../document/text/text-sources.ts';
+import { editsOfAll } from '../../document/text/text-states.ts';
 import { Restoring, Signing } from './signing.ts';
 
 export type { Change, Version };

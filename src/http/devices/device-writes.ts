@@ -12,9 +12,9 @@ import {
   parseRevision,
   type Revision,
   type RevisionContent,
-} from '../../document/revision.ts';
+} from '../../document/graph/revision.ts';
+import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import { stampedAuthor } from '../../document/stamp.ts';
-import { derivedTombstone } from '../../document/tree-projection.ts';
 import { failure } from '../../errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { isLogged } from '../../strategies.ts';

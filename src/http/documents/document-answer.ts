@@ -14,8 +14,8 @@ import {
   type RenderOptions,
   renderDocument,
 } from '../../document/document.ts';
-import { readJsonText, writeJsonText } from '../../document/json-text.ts';
-import { generationOf, type Revision } from '../../document/revision.ts';
+import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { TercetError } from '../../errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { StreamedAnswer } from '../exchange/streamed-answer.ts';

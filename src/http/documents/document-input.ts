@@ -12,9 +12,9 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import { type AttachmentInput, type ParsedDocument, parseDocument } from '../../document/document.ts';
-import { namesInOrder } from '../../document/json-reader.ts';
-import { isJsonObject } from '../../document/json-values.ts';
-import { digestOf, generationOf, parseRevision, type Revision } from '../../document/revision.ts';
+import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';

@@ -3,9 +3,9 @@
  * takes more than a second, and a leader that is silent for so long would be taken for dead.
  */
 
-import { canonicalParts, isLong } from '../../document/canonical-json.ts';
 import { bodyNames } from '../../document/document.ts';
-import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
+import { canonicalParts, isLong } from '../../document/json/canonical-json.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { TercetError } from '../../errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';

@@ -5,7 +5,7 @@ import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, BlobReference, DocumentRevision } from '../../database/model.ts';
 import { checkAttachmentName, checkContentType, isContentType } from '../../document/attachment-input.ts';
 import { type AttachmentStub, checkDocumentId, type ParsedDocument } from '../../document/document.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors.ts';
 import { inflated, MeasuredContent } from '../../runtime/gzip-content.ts';
 import { contentOf, requireReader } from '../documents/document-answer.ts';

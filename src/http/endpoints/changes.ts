@@ -2,8 +2,8 @@
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
-import { withFields } from '../../document/field-paths.ts';
-import { readJsonText, writeJsonText } from '../../document/json-text.ts';
+import { withFields } from '../../document/json/field-paths.ts';
+import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

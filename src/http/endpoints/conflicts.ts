@@ -15,8 +15,8 @@ import type { Database } from '../../database/database.ts';
 import type { ConflictOutline } from '../../database/explained-conflict.ts';
 import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { readJsonText, writeJsonText } from '../../document/json-text.ts';
-import { compareRevisions, generationOf, type Revision } from '../../document/revision.ts';
+import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { authorOf, type Stamp } from '../../document/stamp.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
@@ -104,7 +104,7 @@ export function shownOrigin({ services }: Exchange, stamp: Stamp) {
   };
 }
 
-/** Names the rule of document/winner.ts that chose the winner. */
+/** Names the rule of document/graph/winner.ts that chose the winner. */
 function ruleOf({ sides }: ConflictOutline): string {
   const [first, second] = sides.map(({ revision }) => generationOf(revision));
   return first === second

@@ -7,7 +7,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
-import { namesInOrder } from '../../document/json-reader.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { parseIncoming } from '../documents/document-input.ts';

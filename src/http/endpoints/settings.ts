@@ -3,7 +3,7 @@
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { writeJsonText } from '../../document/json-text.ts';
+import { writeJsonText } from '../../document/json/json-text.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { revisionParameter } from '../documents/document-input.ts';

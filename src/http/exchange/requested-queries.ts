@@ -1,9 +1,9 @@
 /** The parameters of a list, from the URL and, for a POST, from its body. */
 
 import { limits } from '../../config.ts';
-import { isLong } from '../../document/canonical-json.ts';
-import { withPlainNumbers } from '../../document/exact-number.ts';
-import { namesInOrder } from '../../document/json-reader.ts';
+import { isLong } from '../../document/json/canonical-json.ts';
+import { withPlainNumbers } from '../../document/json/exact-number.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -5,7 +5,7 @@ import type { Database } from '../../database/database.ts';
 import { functionRequest } from '../../database/function-request.ts';
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
-import { parseFieldPath } from '../../document/field-paths.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { failure } from '../../errors.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { type FilterWish, filterWish } from '../../services/functions.ts';

@@ -1,10 +1,10 @@
 /** Parses JSON from requests. An error names the cause and the place, in CouchDB's shape. */
 
 import { isUtf8 } from 'node:buffer';
-import { JsonFault } from '../../document/json-reader.ts';
-import { readJsonText } from '../../document/json-text.ts';
-import { isJsonObject } from '../../document/json-values.ts';
-import { decodeParts, EncodingFault, isWide, otherEncoding } from '../../document/text-encoding.ts';
+import { JsonFault } from '../../document/json/json-reader.ts';
+import { readJsonText } from '../../document/json/json-text.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
+import { decodeParts, EncodingFault, isWide, otherEncoding } from '../../document/text/text-encoding.ts';
 import { failure } from '../../errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
 import { runInSlices, type Tenant } from '../../runtime/time-slices.ts';

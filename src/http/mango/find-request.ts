@@ -1,8 +1,8 @@
 /** The body of `_find` and `_explain`. Every member is checked before anything is read. */
 
 import { limits } from '../../config.ts';
-import { parseFieldPath } from '../../document/field-paths.ts';
-import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors.ts';
 import type { IndexName } from '../../query/mango/planner.ts';
 import type { Order } from '../../selectors/selector-work.ts';

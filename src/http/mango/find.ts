@@ -1,8 +1,8 @@
 /** `_find`: documents that match a selector, a page at a time. */
 
 import type { Database } from '../../database/database.ts';
-import { parseFieldPath, withFields } from '../../document/field-paths.ts';
-import { readJsonText, writeJsonText } from '../../document/json-text.ts';
+import { parseFieldPath, withFields } from '../../document/json/field-paths.ts';
+import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import type { Plan } from '../../query/mango/planner.ts';
 import { renderForReader } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -9,10 +9,10 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { withPlainNumbers } from '../../document/exact-number.ts';
-import { parseFieldPath } from '../../document/field-paths.ts';
 import { definedOrder } from '../../document/index-definition.ts';
-import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
+import { withPlainNumbers } from '../../document/json/exact-number.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { TercetError } from '../../errors.ts';
 import type { FieldIndex } from '../../query/mango/planner.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';

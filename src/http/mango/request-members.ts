@@ -1,7 +1,7 @@
 /** Reads members of a Mango request, and refuses wrong ones before any document is read. */
 
 import { limits } from '../../config.ts';
-import type { JsonObject } from '../../document/json-values.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { member } from '../input/json-guard.ts';
 

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/revision.ts';
-import { emptyGraph, type RevisionGraph } from '../../document/revision-graph.ts';
-import { addPath, pathOf } from '../../document/revision-path.ts';
-import { treeLeaves } from '../../document/tree-projection.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { emptyGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { addPath, pathOf } from '../../document/graph/revision-path.ts';
+import { treeLeaves } from '../../document/graph/tree-projection.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import {
   type Answer,

@@ -26,7 +26,7 @@
  * Left out: reading the tree and its buckets, bodies, the wire, and the times of rounds. Their pace is in token-bucket.ts.
  */
 
-import type { Digest } from '../../document/revision.ts';
+import type { Digest } from '../../document/graph/revision.ts';
 import { assert } from '../../errors.ts';
 import {
   type BucketDifferences,

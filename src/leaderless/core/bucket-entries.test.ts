@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/revision.ts';
-import { graphOf } from '../../document/revision-graph.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { graphOf } from '../../document/graph/revision-graph.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { type BucketEntry, differencesOf, markOf, unmatched } from './bucket-entries.ts';
 import { graveOf } from './graves.ts';

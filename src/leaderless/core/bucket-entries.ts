@@ -11,7 +11,7 @@
  *     bury    c: the other replica gets the grave
  */
 
-import type { Digest, Revision } from '../../document/revision.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
 import type { Grave } from './graves.ts';
 import { contributionOf, idDigestOf } from './hash-buckets.ts';
 

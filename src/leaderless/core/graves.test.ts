@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { compareRevisions, type Revision } from '../../document/revision.ts';
-import { emptyGraph, graphOf, type RevisionGraph } from '../../document/revision-graph.ts';
-import { addPath } from '../../document/revision-path.ts';
+import { compareRevisions, type Revision } from '../../document/graph/revision.ts';
+import { emptyGraph, graphOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { addPath } from '../../document/graph/revision-path.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { burialOf, graveGraph, graveRevisionsMax, judgeArrival, mergedGrave } from './graves.ts';
 

@@ -19,16 +19,16 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import { stem, withoutRevisions } from '../../document/graph-trimming.ts';
-import { compareRevisions, digestOf, generationOf, type Revision } from '../../document/revision.ts';
+import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
+import { compareRevisions, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import {
   graphOf,
   nodeOf,
   type RevisionGraph,
   type RevisionNode,
   union,
-} from '../../document/revision-graph.ts';
-import { hasDerivedForm } from '../../document/tree-projection.ts';
+} from '../../document/graph/revision-graph.ts';
+import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 
 export interface Grave {
   readonly idDigest: string;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from './hash-buckets.ts';
 

@@ -16,8 +16,8 @@
  * overlook its own writes.
  */
 
-import type { Digest, Revision } from '../../document/revision.ts';
-import { hasDerivedForm } from '../../document/tree-projection.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 
 export const bucketCount = 65_536;
 /** Children of an inner node. */
@@ -45,7 +45,7 @@ export function bucketOf(idDigest: string): number {
 /**
  * The contribution of a document with these leaves to its bucket, as 32 hex digits. The order of the leaves does not matter.
  * Derived tombstones are left out, because one replica may store a tombstone that another one only derives
- * (document/tree-projection.ts).
+ * (document/graph/tree-projection.ts).
  */
 export function contributionOf(idDigest: string, leaves: readonly Revision[], digest: Digest): string {
   return digest(bytesOf(`${idDigest}\n${textOf(leaves)}`));

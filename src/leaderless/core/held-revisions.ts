@@ -2,15 +2,20 @@
  * Leaves of one document as replicas send them to each other, and their union. A leaf comes with its path back to the root, so
  * its receiver knows which revisions it supersedes, without their bodies.
  *
- * Leaves are those that CouchDB's clients see (document/tree-projection.ts). A path names one parent of each revision, so the
+ * Leaves are those that CouchDB's clients see (document/graph/tree-projection.ts). A path names one parent of each revision, so the
  * branch of a merge's other parent ends in a derived tombstone.
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import type { Digest, Revision } from '../../document/revision.ts';
-import { addRevision, emptyGraph, leavesOf, type RevisionGraph } from '../../document/revision-graph.ts';
-import { addPath, missing } from '../../document/revision-path.ts';
-import { compareLeaves } from '../../document/winner.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import {
+  addRevision,
+  emptyGraph,
+  leavesOf,
+  type RevisionGraph,
+} from '../../document/graph/revision-graph.ts';
+import { addPath, missing } from '../../document/graph/revision-path.ts';
+import { compareLeaves } from '../../document/graph/winner.ts';
 
 /** A revision with the data that joins it into a graph. Types that extend this add bodies and attachments. */
 export interface HeldRevision {

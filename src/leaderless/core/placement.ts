@@ -11,7 +11,7 @@
  * changes, so at most one owner changes. Names decide the placement, so a node with a wiped disk still owns the same databases.
  */
 
-import type { Digest } from '../../document/revision.ts';
+import type { Digest } from '../../document/graph/revision.ts';
 
 export interface Placement {
   /** Nodes that hold the database. The order says nothing about their speed. */

@@ -25,8 +25,8 @@
  * transport of repairs.
  */
 
-import type { Digest, Revision } from '../../document/revision.ts';
-import { hasDerivedForm } from '../../document/tree-projection.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { believedLeaves } from './graves.ts';
 import { type HeldRevision, lackingOf, unionOfHeld } from './held-revisions.ts';
 import type { LeaderlessSettings, QuorumKind } from './leaderless-settings.ts';

@@ -1,6 +1,6 @@
 /** Short revisions for tests: `held('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
-import { digestOf, generationOf, type Revision } from '../../document/revision.ts';
+import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { digestOfLeaves } from './hash-buckets.ts';
 import type { HeldRevision } from './held-revisions.ts';

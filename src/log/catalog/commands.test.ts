@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AttachmentStub } from '../../document/document.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { type Command, decodeCommand, encodeCommand, type LoggedRevision } from './commands.ts';
 import { decodeWrite, encodeWrite } from './write-codec.ts';
 

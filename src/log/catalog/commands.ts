@@ -11,8 +11,8 @@
 import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
-import { readJsonText, writeJsonText } from '../../document/json-text.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { bytesIn, joined } from '../../peers/peer-frames.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';

@@ -12,7 +12,7 @@
  * revisions from elsewhere whose ids have another form.
  */
 
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { type Stamp, stampCounterMax } from '../../document/stamp.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import type { Command, LoggedRevision } from './commands.ts';

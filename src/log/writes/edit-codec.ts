@@ -14,8 +14,8 @@
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { AckWish, WriteReceipt } from '../../database/writes.ts';
-import type { Revision } from '../../document/revision.ts';
-import { parseRevision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { parseRevision } from '../../document/graph/revision.ts';
 import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { GarbageError } from '../../peers/peer-frames.ts';

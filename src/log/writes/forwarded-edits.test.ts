@@ -4,7 +4,7 @@ import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import { bodyValue, edit } from '../../database/test-database.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writes.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { applyReplicated } from '../../database/apply.ts';
 import { arrival, openTestDatabases } from '../../database/test-database.ts';
-import { digestOf, type Revision } from '../../document/revision.ts';
-import { derivedTombstone } from '../../document/tree-projection.ts';
+import { digestOf, type Revision } from '../../document/graph/revision.ts';
+import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { loggedRevision } from './logged-revision.ts';

@@ -2,10 +2,10 @@ import { recordOf } from '../../database/edited-revision.ts';
 import type { DocumentEdit } from '../../database/model.ts';
 import type { Turn } from '../../database/turn.ts';
 import type { RevisionPath } from '../../document/document.ts';
-import { type Digest, digestOf, generationOf, type Revision } from '../../document/revision.ts';
-import { nodeOf } from '../../document/revision-graph.ts';
-import { pathOf } from '../../document/revision-path.ts';
-import { derivedTombstone, hasDerivedForm } from '../../document/tree-projection.ts';
+import { type Digest, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { nodeOf } from '../../document/graph/revision-graph.ts';
+import { pathOf } from '../../document/graph/revision-path.ts';
+import { derivedTombstone, hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { assert } from '../../errors.ts';
 import type { LoggedRevision } from '../catalog/commands.ts';
 

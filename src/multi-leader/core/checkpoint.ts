@@ -14,7 +14,7 @@
  * Left out: CouchDB's older checkpoint formats. A checkpoint that cannot be read counts as none.
  */
 
-import type { Digest } from '../../document/revision.ts';
+import type { Digest } from '../../document/graph/revision.ts';
 
 /** The number of sessions that a checkpoint keeps; older ones are dropped. */
 export const historyEntriesMax = 50;

@@ -4,7 +4,7 @@ import type { Database } from '../../database/database.ts';
 import type { ChangeRow, OpenRevision } from '../../database/model.ts';
 import type { OpenOptions } from '../../database/reads.ts';
 import { type WholeRevision, wholeRevision } from '../../database/whole-documents.ts';
-import { generationOf } from '../../document/revision.ts';
+import { generationOf } from '../../document/graph/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { assert, TercetError } from '../../errors.ts';
 import { formatPosition, type Position, parsePosition } from '../../replication/position.ts';

@@ -4,8 +4,8 @@
  *     selector {"kind":"novel","year":{"$gt":1800}}      index of kind and year      key ["novel",1851]      matches
  */
 
-import { documentWith, parseFieldPath } from '../../document/field-paths.ts';
-import type { JsonObject } from '../../document/json-values.ts';
+import { documentWith, parseFieldPath } from '../../document/json/field-paths.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldsOf } from './normal-selector.ts';
 
 /** The fields that a selector reads, each with its place in the keys of an index. */

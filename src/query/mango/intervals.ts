@@ -10,8 +10,8 @@
  * an interval has a single value or all of them.
  */
 
-import { canonicalJson } from '../../document/canonical-json.ts';
-import { isJsonObject, isPlainValue, type JsonObject } from '../../document/json-values.ts';
+import { canonicalJson } from '../../document/json/canonical-json.ts';
+import { isJsonObject, isPlainValue, type JsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from '../collation.ts';
 import { conditionOf } from './normal-selector.ts';
 

@@ -6,7 +6,7 @@
  *     {"$and":[{"author.name":{"$eq":"Ann"}},{"year":{"$gte":2000}}]}
  */
 
-import { isJsonObject, type JsonObject } from '../../document/json-values.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors.ts';
 
 /** Pairs of operators that are each other's negation if the field exists. */

@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonicalJson } from '../../document/canonical-json.ts';
-import { parseFieldPath, valueAt } from '../../document/field-paths.ts';
-import type { JsonObject } from '../../document/json-values.ts';
+import { canonicalJson } from '../../document/json/canonical-json.ts';
+import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { readCollation } from '../../indexes/collation.ts';
 import { compareCodeUnits, compareValues } from '../collation.ts';
 import { compileSelector } from '../selector.ts';

@@ -14,7 +14,7 @@
  * 2. An index with a filter is used only for queries that name it.
  */
 
-import type { JsonObject } from '../../document/json-values.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
 import { type Intervals, intervalsOf, isPoint, isUnbounded } from './intervals.ts';
 import { type KeyRange, keyRanges } from './key-ranges.ts';
 import { conditionOf, conjunction, fieldsOf, requiresField } from './normal-selector.ts';

@@ -6,7 +6,7 @@
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { DocumentRevision } from '../../database/model.ts';
-import type { Revision } from '../../document/revision.ts';
+import type { Revision } from '../../document/graph/revision.ts';
 import type { Catalog } from '../../log/catalog/catalog.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
 import { referenceOf } from '../../log/catalog/feed-lineage.ts';

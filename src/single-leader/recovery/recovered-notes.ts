@@ -10,7 +10,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { canonicalJson } from '../../document/canonical-json.ts';
+import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { TercetError } from '../../errors.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
 

@@ -1,6 +1,6 @@
 /** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
 
-import { winnerOf } from '../../../../src/document/revision-graph.ts';
+import { winnerOf } from '../../../../src/document/graph/revision-graph.ts';
 import { settingsFrom } from '../../../../src/leaderless/core/presets.ts';
 import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';

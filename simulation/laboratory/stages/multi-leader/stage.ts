@@ -3,7 +3,7 @@
  * node. Revision graphs, winners and merges are production code, too.
  */
 
-import type { Revision } from '../../../../src/document/revision.ts';
+import type { Revision } from '../../../../src/document/graph/revision.ts';
 import type { Content, Edit, Link } from '../../../regions/content.ts';
 import { Ledger } from '../../../regions/ledger.ts';
 import { replicatorOptions } from '../../../regions/pace.ts';

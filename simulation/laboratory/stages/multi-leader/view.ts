@@ -1,6 +1,6 @@
 /** Translates the contents and questions of regions. Each line of a value is one member of the body, so lines merge separately. */
 
-import { generationOf } from '../../../../src/document/revision.ts';
+import { generationOf } from '../../../../src/document/graph/revision.ts';
 import type { Content, HeldDocument } from '../../../regions/content.ts';
 import type { Answer, Question } from '../../../regions/questions.ts';
 import type { Said, ShownDocument, ShownRevision } from '../../happening.ts';

@@ -1,0 +1,223 @@
+/**
+ * Paths through a revision graph: back to the root, as CouchDB's clients write them (`_revisions`), and forward to the
+ * leaves that came from a revision. Also the question that begins every replication: which of these revisions are
+ * missing here?
+ *
+ * A path names one parent for each revision, so for a merge it has only the tree parent. The graph keeps the other
+ * parents.
+ */
+
+import { assert } from '../../errors.ts';
+import type { RevisionPath } from '../document.ts';
+import {
+  compareRevisions,
+  type Digest,
+  digestOf,
+  generationOf,
+  type Revision,
+  revisionOf,
+} from './revision.ts';
+import {
+  type AddOutcome,
+  type AddResult,
+  addBranch,
+  addRevision,
+  graphOf,
+  indexOfRevision,
+  isLeaf,
+  isNamedAsParent,
+  type RevisionGraph,
+  type RevisionNode,
+  union,
+} from './revision-graph.ts';
+import { hasDerivedForm, isDerivedTombstone, mergedParentOf } from './tree-projection.ts';
+
+/**
+ * The path from a revision of the graph back to its oldest ancestor there, by tree parents. It includes the revision's
+ * own parent even when that was stemmed. Otherwise a replica that has this parent as a leaf would see the revision as a
+ * conflict with it.
+ */
+export function pathOf(graph: RevisionGraph, revision: Revision): RevisionPath {
+  let index = indexOfRevision(graph.nodes, revision);
+  assert(index >= 0, 'a path starts at a revision of the graph');
+  const { parents } = graph.nodes[index]!;
+  const ids: string[] = [];
+  while (index >= 0) {
+    const node = graph.nodes[index]!;
+    ids.push(digestOf(node.revision));
+    const parent = node.parents[0];
+    index = parent === undefined ? -1 : indexOfRevision(graph.nodes, parent, index + 1);
+  }
+  if (ids.length === 1 && parents[0] !== undefined) ids.push(digestOf(parents[0]));
+  return { start: generationOf(revision), ids };
+}
+
+/** The path back from a derived tombstone. When a merge arrived without its other parents, only their names are known. */
+export function pathOfDerived(graph: RevisionGraph, tombstone: Revision, parent: Revision): RevisionPath {
+  const isKnown = indexOfRevision(graph.nodes, parent) >= 0;
+  const above = isKnown ? pathOf(graph, parent).ids : [digestOf(parent)];
+  return { start: generationOf(tombstone), ids: [digestOf(tombstone), ...above] };
+}
+
+/**
+ * Joins a revision that was made elsewhere (`new_edits: false`), together with its ancestors, of which only the ids are
+ * known. A derived tombstone itself adds nothing. But it may bring the path of a merged parent of which only the name
+ * was known. Without this path, ancestors of that parent would be shown as conflicts beside the merge.
+ * @param onUnion called when the path can only be joined by comparing all nodes of the graph
+ */
+export function addPath(
+  graph: RevisionGraph,
+  path: RevisionPath,
+  head: { readonly deleted: boolean; readonly stored: boolean },
+  digest: Digest,
+  onUnion?: () => void,
+): AddResult {
+  assert(path.ids.length > 0 && path.start >= path.ids.length, 'a path has one generation for each id');
+  const revision = revisionOf(path.start, path.ids[0]!);
+  if (isDerivedTombstone(graph, revision, digest)) {
+    const above = { start: path.start - 1, ids: path.ids.slice(1) };
+    const known = { graph, outcome: 'known' } as const;
+    return isNews(graph, path) ? addPath(graph, above, ancestor, digest, onUnion) : known;
+  }
+  const news = countUnknown(graph, path);
+  if (news.restIsKnown && news.count <= 1) {
+    const parents = path.ids.length > 1 ? [revisionOf(path.start - 1, path.ids[1]!)] : [];
+    const { deleted, stored } = head;
+    return addRevision(graph, { revision, parents, deleted, stored });
+  }
+  const nodes: RevisionNode[] = [];
+  for (let i = path.ids.length - 1; i >= 0; i--) {
+    const child = nodes.at(-1);
+    const parents = child === undefined ? [] : [child.revision];
+    const { deleted, stored } = i === 0 ? head : ancestor;
+    nodes.push({ revision: revisionOf(path.start - i, path.ids[i]!), parents, deleted, stored });
+  }
+  nodes.reverse();
+  const isShort = news.count <= Math.min(Math.max(graph.nodes.length / 16, branchLengthMin), branchLengthMax);
+  const isBranch = (news.restIsKnown || news.count === nodes.length) && isShort;
+  if (!isBranch) onUnion?.();
+  const joined = isBranch ? addBranch(graph, nodes.slice(0, news.count)) : union(graph, graphOf(nodes));
+  return { graph: joined, outcome: outcomeOf(graph, joined, nodes) };
+}
+
+const ancestor = { deleted: false, stored: false };
+/** A branch that is long for its graph is joined faster by one pass over the graph than by a search for each revision. */
+const branchLengthMin = 100;
+const branchLengthMax = 10_000;
+
+/** Whether the way back from a derived tombstone's parent is unknown. */
+function isNews(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {
+  const parent = ids[1];
+  return parent !== undefined && !hasWayBack(graph, revisionOf(start - 1, parent));
+}
+
+export function hasWayBack(graph: RevisionGraph, revision: Revision): boolean {
+  const node = graph.nodes[indexOfRevision(graph.nodes, revision)];
+  return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);
+}
+
+/**
+ * The number of ids at the start of a path that are new, and whether the rest of the path agrees with the graph. It
+ * compares texts in place, because a path often has a thousand ids of which one is new.
+ */
+function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number; restIsKnown: boolean } {
+  let count = 0;
+  let index = -1;
+  while (count < path.ids.length) {
+    index = indexOfRevision(graph.nodes, revisionOf(path.start - count, path.ids[count]!));
+    if (index >= 0) break;
+    count++;
+  }
+  for (let i = count + 1; i < path.ids.length; i++) {
+    const parent = graph.nodes[index]?.parents[0];
+    if (parent === undefined || !names(parent, path.start - i, path.ids[i]!))
+      return { count, restIsKnown: false };
+    index = indexOfRevision(graph.nodes, parent, index + 1);
+    if (index < 0) return { count, restIsKnown: false };
+  }
+  return { count, restIsKnown: index >= 0 || path.ids.length === 1 };
+}
+
+function names(revision: Revision, generation: number, digest: string): boolean {
+  const dash = revision.length - digest.length - 1;
+  return (
+    revision.endsWith(digest) &&
+    revision.indexOf('-') === dash &&
+    Number.parseInt(revision, 10) === generation
+  );
+}
+
+function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly RevisionNode[]): AddOutcome {
+  if (after === before) return 'known';
+  const { revision } = path[0]!;
+  const place = indexOfRevision(after.nodes, revision);
+  if (indexOfRevision(before.nodes, revision) >= 0 || isNamedAsParent(after.nodes, place, revision))
+    return 'internal';
+  if (before.nodes.length === 0) return 'new_leaf';
+  return path.some((node) => isLeaf(before, node.revision)) ? 'new_leaf' : 'new_branch';
+}
+
+/**
+ * The leaves that came from a revision, best first; the revision itself when it is a leaf. Empty when the graph does not
+ * have it.
+ */
+export function latestLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionNode[] {
+  if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
+  const start = indexOfRevision(graph.nodes, revision);
+  if (start < 0) return [];
+  if (graph.leaves.length === 1) return graph.leaves;
+  if (isLeaf(graph, revision)) return [graph.nodes[start]!];
+  const descendants = new Set<Revision>([revision]);
+  for (let i = start - 1; i >= 0; i--) {
+    const node = graph.nodes[i]!;
+    if (node.parents.some((parent) => descendants.has(parent))) descendants.add(node.revision);
+  }
+  return graph.leaves.filter((leaf) => descendants.has(leaf.revision));
+}
+
+export interface MissingRevisions {
+  readonly missing: readonly Revision[];
+  /** Leaves here with a lower generation than a missing revision. The missing revisions may have been made from them. */
+  readonly possibleAncestors: readonly Revision[];
+}
+
+/** Whether the revision is the derived tombstone of a merged parent that is a node of the graph. */
+function isKnownEnd(graph: RevisionGraph, revision: Revision, digest: Digest): boolean {
+  const parent = mergedParentOf(graph, revision, digest);
+  return parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;
+}
+
+/** The revisions that are not in the graph (`_revs_diff`). A derived tombstone counts as known when the graph shows it. */
+export function missing(
+  graph: RevisionGraph,
+  revisions: readonly Revision[],
+  digest: Digest,
+): MissingRevisions {
+  const lacking = [...new Set(revisions)].filter(
+    (revision) => indexOfRevision(graph.nodes, revision) < 0 && !isKnownEnd(graph, revision, digest),
+  );
+  if (lacking.length === 0) return { missing: [], possibleAncestors: [] };
+  const highest = generationOf(lacking.reduce((a, b) => (compareRevisions(a, b) >= 0 ? a : b)));
+  const possible = graph.leaves.filter((leaf) => generationOf(leaf.revision) < highest);
+  return { missing: lacking, possibleAncestors: possible.map((leaf) => leaf.revision) };
+}
+
+/**
+ * The derived tombstones among these that are known here without the way back from the branch that they end. A replica that knows a
+ * merged parent by name alone sends such a tombstone. Ancestors of that parent are shown as conflicts until another replica tells
+ * the way back.
+ */
+export function endsWithoutWayBack(
+  graph: RevisionGraph,
+  revisions: readonly Revision[],
+  digest: Digest,
+): readonly Revision[] {
+  return revisions.filter((revision) => {
+    if (!hasDerivedForm(revision)) return false;
+    const here = graph.nodes[indexOfRevision(graph.nodes, revision)];
+    if (here?.deleted === false) return false;
+    const parent = here?.parents[0] ?? mergedParentOf(graph, revision, digest);
+    const isHere = parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;
+    return isHere && !hasWayBack(graph, parent);
+  });
+}

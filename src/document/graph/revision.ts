@@ -1,0 +1,118 @@
+/**
+ * A revision id is `generation-digest`, for example `3-9c65296036141e575d32ba9c034dd3ee`: the number of edits that led
+ * to it, and a digest of its content. The same edit made on two leaders has the same id, so it *is* the same revision.
+ *
+ * The digest covers the parents, whether the revision is a tombstone, its attachments and its canonical body. It leaves
+ * out the author and the time, because otherwise two leaders would make two revisions of one edit.
+ */
+
+import { assert, badRequest } from '../../errors.ts';
+
+declare const revisionBrand: unique symbol;
+
+/** `generation-digest`; see {@link parseRevision}. */
+export type Revision = string & { readonly [revisionBrand]: true };
+
+/** Maps bytes, and the bytes behind them, to 32 lowercase hex digits. Node and browsers have different implementations. */
+export type Digest = (bytes: Uint8Array, behind?: Uint8Array) => string;
+
+/** 2^53 - 1: the last generation that a JavaScript number can represent exactly; `_revisions.start` must be such a number. */
+export const generationMax = 9_007_199_254_740_991;
+// Sixteen digits may exceed the maximum, which `parseRevision` checks by comparing texts of equal length.
+const revisionPattern = /^[1-9][0-9]{0,15}-[0-9A-Za-z._-]{1,64}$/;
+const encoder = new TextEncoder();
+
+/**
+ * The revision in a text, or undefined when the text is none. Tercet's own digests are 32 lowercase hex digits. Digests
+ * of other systems (`1-abc`) are accepted unchanged.
+ */
+export function parseRevision(text: string): Revision | undefined {
+  if (!revisionPattern.test(text)) return undefined;
+  if (text.indexOf('-') === 16 && text.slice(0, 16) > String(generationMax)) return undefined;
+  return text as Revision;
+}
+
+/** The number of edits that led to the revision; at least 1. */
+export function generationOf(revision: Revision): number {
+  return Number(revision.slice(0, revision.indexOf('-')));
+}
+
+export function digestOf(revision: Revision): string {
+  return revision.slice(revision.indexOf('-') + 1);
+}
+
+/** Joins a generation and a digest that are known to be well formed. */
+export function revisionOf(generation: number, digest: string): Revision {
+  assert(Number.isInteger(generation) && generation >= 1, 'a generation is a whole number from 1 on');
+  return `${generation}-${digest}` as Revision;
+}
+
+/** Orders by generation, then by digest in code-unit order. Negative when `a` comes first. */
+export function compareRevisions(a: Revision, b: Revision): number {
+  // Generations have no leading zeros. So one with more digits is higher, and with equally many digits the text order
+  // decides.
+  const digits = a.indexOf('-') - b.indexOf('-');
+  if (digits !== 0) return digits;
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+/**
+ * The parents in the form that every node writes: the tree parent first, the others without repetition in falling order.
+ */
+export function normalizedParents(parents: readonly Revision[]): readonly Revision[] {
+  const first = parents[0];
+  if (first === undefined || parents.length === 1) return parents;
+  const others = new Set(parents);
+  others.delete(first);
+  return [first, ...[...others].sort((a, b) => compareRevisions(b, a))];
+}
+
+export interface RevisionContent {
+  /** The tree parent first; the order of the others does not matter. */
+  readonly parents: readonly Revision[];
+  readonly deleted: boolean;
+  /** Canonical JSON. */
+  readonly body: Uint8Array;
+  /** Name and digest of each attachment, in any order. */
+  readonly attachmentDigests: readonly (readonly [name: string, digest: string])[];
+  /**
+   * Distinguishes this edit from an equal one by another client; see database/edited-revision.ts. It has no line breaks.
+   */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/**
+ * The id of a revision, computed from its content.
+ * @throws TercetError `bad_request` when a parent has the highest possible generation
+ */
+export function deriveRevision(content: RevisionContent, digest: Digest): Revision {
+  const parents = normalizedParents(content.parents);
+  let generation = 0;
+  for (const parent of parents) generation = Math.max(generation, generationOf(parent));
+  if (generation >= generationMax) throw badRequest('The revision has the highest generation there is.');
+  return revisionOf(generation + 1, digest(...contentBytes(content, parents)));
+}
+
+/** A shared buffer for the bytes to digest. It can be shared because the digest is computed before the next call. */
+const scratch = new Uint8Array(65_536);
+
+/**
+ * The bytes that the digest covers: two lines that cannot contain a line break, then the body. With an idempotency key
+ * there is a third line before them, which begins with a letter that no other first line begins with. So different
+ * contents never have the same bytes.
+ */
+function contentBytes(content: RevisionContent, parents: readonly Revision[]): Parameters<Digest> {
+  const attachments = content.attachmentDigests;
+  const names =
+    attachments.length === 0
+      ? ''
+      : JSON.stringify(attachments.toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));
+  const key = content.idempotencyKey === undefined ? '' : `k${content.idempotencyKey}\n`;
+  const head = `${key}${content.deleted ? 'd' : 'l'}${parents.join(',')}\n${names}\n`;
+  // A UTF-16 code unit takes at most three bytes.
+  const bytesMax = head.length * 3 + content.body.length;
+  if (bytesMax > scratch.length) return [encoder.encode(head), content.body];
+  const { written } = encoder.encodeInto(head, scratch);
+  scratch.set(content.body, written);
+  return [scratch.subarray(0, written + content.body.length)];
+}

@@ -1,0 +1,86 @@
+/**
+ * Numbers that JavaScript would change. It reads `12345678901234567890` as a number that it prints as
+ * `12345678901234567000`, so the stored document would differ from the one that was written. An ExactNumber keeps the
+ * original text of such a number.
+ *
+ *     1.0   1E2   0.1   100000000000000000000      held: JavaScript prints the same value, perhaps in another form
+ *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
+ */
+
+import { badRequest } from '../../errors.ts';
+
+const zero = 0x30;
+const shownCharactersMax = 40;
+
+export class ExactNumber {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  /** The nearest JavaScript number, so that comparisons and sums work. */
+  valueOf(): number {
+    return Number(this.text);
+  }
+
+  /** JSON.stringify cannot write the original text, and any other text would be another number. So it fails. */
+  toJSON(): never {
+    throw badRequest(`The number ${shownNumber(this.text)} has more digits than can be kept here.`);
+  }
+}
+
+/** Whether JavaScript prints the same value, in whatever form. `text` is a JSON number. */
+export function isHeld(text: string): boolean {
+  const number = Number(text);
+  const printed = String(number);
+  return printed === text || (Number.isFinite(number) && isSameDecimal(text, printed));
+}
+
+/** Replaces each exact number by the nearest JavaScript number. The result is for comparing, not for writing back. */
+export function withPlainNumbers(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (value instanceof ExactNumber) return value.valueOf();
+  if (Array.isArray(value)) return value.map(withPlainNumbers);
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, withPlainNumbers(inner)]));
+}
+
+/** The number as error messages show it, shortened when it is long. */
+export function shownNumber(text: string): string {
+  return text.length <= shownCharactersMax ? text : `${text.slice(0, shownCharactersMax)}…`;
+}
+
+function isSameDecimal(a: string, b: string): boolean {
+  const one = decimalOf(a);
+  const other = decimalOf(b);
+  // Zero is the same with any sign or exponent.
+  if (one.digits === '' || other.digits === '') return one.digits === other.digits;
+  return (
+    one.digits === other.digits && one.exponent === other.exponent && one.isNegative === other.isNegative
+  );
+}
+
+interface Decimal {
+  readonly isNegative: boolean;
+  /** The digits without zeros at either end. */
+  readonly digits: string;
+  /** The power of ten of the last digit. */
+  readonly exponent: number;
+}
+
+/** `-12.50e3` is -125 times ten to the power of 2. */
+function decimalOf(text: string): Decimal {
+  const [mantissa = '', exponent = '0'] = text.split(/[eE]/);
+  const isNegative = mantissa.startsWith('-');
+  const [whole = '', fraction = ''] = mantissa.slice(isNegative ? 1 : 0).split('.');
+  const all = whole + fraction;
+  let start = 0;
+  while (start < all.length && all.charCodeAt(start) === zero) start += 1;
+  let end = all.length;
+  while (end > start && all.charCodeAt(end - 1) === zero) end -= 1;
+  return {
+    isNegative,
+    digits: all.slice(start, end),
+    exponent: Number(exponent) - fraction.length + (all.length - end),
+  };
+}

@@ -1,0 +1,50 @@
+/** Finds the differences between several versions of a document, field by field. */
+
+import { canonicalJson } from '../json/canonical-json.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+
+/** The value of a field in one version; `missing` when the version lacks the field. */
+export type FieldValue = { readonly kind: 'value'; readonly value: unknown } | { readonly kind: 'missing' };
+
+export interface Difference {
+  readonly path: readonly string[];
+  readonly before: FieldValue;
+  /** The values in the order of the versions. */
+  readonly values: readonly FieldValue[];
+}
+
+/** There is no need for a limit, because parsed bodies were within it when they arrived. */
+const depthMax = Number.MAX_SAFE_INTEGER;
+const missing: FieldValue = { kind: 'missing' };
+
+/**
+ * Compares objects member by member. Every other value, including an array, counts as one value.
+ * @param before the common ancestor of the versions; empty when it is unknown
+ */
+export function* differences(
+  before: JsonObject,
+  versions: readonly JsonObject[],
+  path: readonly string[] = [],
+): Generator<Difference> {
+  const names = new Set(versions.flatMap(Object.keys));
+  for (const name of [...names].toSorted()) {
+    const values = versions.map((version) => fieldOf(version, name));
+    if (new Set(values.map(textOf)).size === 1) continue;
+    const base = fieldOf(before, name);
+    const below = [...path, name];
+    const objects = values.flatMap((field) =>
+      field.kind === 'value' && isJsonObject(field.value) ? [field.value] : [],
+    );
+    if (objects.length < values.length) yield { path: below, before: base, values };
+    else
+      yield* differences(base.kind === 'value' && isJsonObject(base.value) ? base.value : {}, objects, below);
+  }
+}
+
+function fieldOf(object: JsonObject, name: string): FieldValue {
+  return Object.hasOwn(object, name) ? { kind: 'value', value: object[name] } : missing;
+}
+
+function textOf(field: FieldValue): string | undefined {
+  return field.kind === 'missing' ? undefined : canonicalJson(field.value, depthMax);
+}

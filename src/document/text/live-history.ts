@@ -1,0 +1,241 @@
+/**
+ * The history of a shared text: who changed what, and when. It is a part of the text's own state, so it is merged like the text,
+ * travels with the document, and stays when old revisions are compacted.
+ *
+ *     version 1   14:02   Ann        Hello
+ *     version 2   14:05   Ben        Hello world
+ *
+ * A version names only the edits that are new in it. Yjs keeps every character with its author, also deleted ones. So the text
+ * of each version can be shown, and the difference between any two.
+ */
+
+import { fromBase64, toBase64 } from 'lib0/buffer';
+import {
+  createDeleteSet,
+  createSnapshot,
+  type Doc,
+  decodeSnapshot,
+  emptySnapshot,
+  encodeSnapshot,
+  type ID,
+  mergeDeleteSets,
+  type Snapshot,
+  snapshot,
+} from 'yjs';
+import { isJsonObject } from '../json/json-values.ts';
+import { textMember, textWith } from './live-text.ts';
+import { deletersIn, historyName, signaturesOf } from './signatures.ts';
+
+/** The last time that a `Date` can hold. */
+const timeMsMax = 8.64e15;
+
+export interface Version {
+  /** Milliseconds since 1970. Undefined for edits that no version names yet. */
+  readonly timeMs: number | undefined;
+  /** The people who made its edits, as far as they are known. */
+  readonly by: readonly string[];
+  /** The time of an earlier version that this one brought back. */
+  readonly restoresMs?: number;
+}
+
+/** A version as the list keeps it. */
+interface Entry {
+  readonly timeMs: number;
+  readonly by: readonly string[];
+  /** The new edits, as a snapshot of Yjs in Base64. */
+  readonly edits: string;
+  /** The number under which the node wrote this entry. Entries are no edits of the text. */
+  readonly client: number;
+  /** The names behind the numbers that Yjs gives to authors. */
+  readonly names: Readonly<Record<string, string>>;
+}
+
+export interface Change {
+  readonly text: string;
+  /** Absent for text that both versions have. */
+  readonly change?: 'added' | 'removed';
+  readonly by?: string;
+}
+
+/**
+ * Adds a version with all edits that no other one has. Does nothing when there are none.
+ * @param state leaves later edits to the next version
+ */
+export function addVersion(
+  doc: Doc,
+  {
+    by,
+    nameOf,
+    timeMs,
+  }: Version & { readonly timeMs: number; readonly nameOf: (client: number) => string | undefined },
+  state = snapshot(doc),
+): void {
+  const edits = newEdits(doc, state);
+  if (edits === undefined) return;
+  const names = Object.fromEntries(
+    [...edits.sv.keys()].flatMap((client) => {
+      const name = nameOf(client);
+      return name === undefined ? [] : [[String(client), name]];
+    }),
+  );
+  const entry: Entry = {
+    timeMs,
+    by: [...new Set([...Object.values(names), ...by])].toSorted(),
+    edits: toBase64(encodeSnapshot(edits)),
+    client: doc.clientID,
+    names,
+  };
+  doc.getArray<Entry>(historyName).push([entry]);
+}
+
+/** Only editors that hold the state add versions and signatures. */
+export function wasEditedLive(doc: Doc): boolean {
+  return doc.getArray(historyName).length > 0;
+}
+
+/** Oldest first. */
+export function versionsOf(doc: Doc): readonly Version[] {
+  const latest = newEdits(doc);
+  const entries = [...entriesOf(doc), ...(latest ? [{ by: [], timeMs: undefined, state: latest }] : [])];
+  const versions: Version[] = entries.map(({ by, timeMs }) => ({ by, timeMs }));
+  const names = namesOf(doc);
+  for (const { client, clock, restoresMs } of signaturesOf(doc)) {
+    if (restoresMs === undefined) continue;
+    const at = entries.findIndex(({ state }) => (state.sv.get(client) ?? 0) > clock);
+    if (at >= 0) versions[at] = { ...versions[at]!, restoresMs };
+  }
+  return versions.map((version, at) => {
+    const signers = [...entries[at]!.state.sv.keys()].flatMap((client) => names.get(String(client)) || []);
+    return { ...version, by: [...new Set([...version.by, ...signers])].toSorted() };
+  });
+}
+
+/** The names behind the numbers of authors. A name that a node has noted counts before a signature. */
+function namesOf(doc: Doc): ReadonlyMap<string, string> {
+  return new Map([
+    ...signaturesOf(doc).map(({ client, by }) => [String(client), by] as const),
+    ...entriesOf(doc).flatMap(({ names }) => Object.entries(names)),
+  ]);
+}
+
+/** The text as it was in a version. @param count of the versions up to that one */
+export function textAt(doc: Doc, count: number): string {
+  return textWith(doc, stateAt(doc, count));
+}
+
+/** The text of a later version, with what was added to an earlier one and what was removed. */
+export function changesBetween(doc: Doc, from: number, to: number): readonly Change[] {
+  const names = namesOf(doc);
+  const parts: readonly { readonly insert?: unknown; readonly attributes?: { readonly ychange?: Mark } }[] =
+    doc.transact((transaction) => {
+      const deleterOf = deletersIn(transaction);
+      return doc
+        .getText(textMember)
+        .toDelta(stateAt(doc, to), stateAt(doc, from), (change: Mark['change'], id: ID) => {
+          const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
+          return { change, ...(name !== undefined && { by: name }) };
+        });
+    });
+  return parts.flatMap(({ attributes, insert }) =>
+    typeof insert === 'string' ? [{ text: insert, ...attributes?.ychange }] : [],
+  );
+}
+
+interface Mark {
+  readonly change: 'added' | 'removed';
+  readonly by?: string;
+}
+
+interface ReadEntry extends Entry {
+  readonly state: Snapshot;
+}
+
+function entriesOf(doc: Doc): readonly ReadEntry[] {
+  return doc
+    .getArray(historyName)
+    .toArray()
+    .flatMap((entry) => readEntry(entry) ?? [])
+    .toSorted((a, b) => a.timeMs - b.timeMs)
+    .filter((entry, at, all) => !isRepeat(entry, all[at - 1]));
+}
+
+/** Two devices that go on from the same text both make a version of it. */
+function isRepeat(entry: Entry, former: Entry | undefined): boolean {
+  return entry.edits === former?.edits && entry.timeMs === former.timeMs;
+}
+
+/** Undefined for anything that no node has written: editors can write into the list, too. */
+function readEntry(value: unknown): ReadEntry | undefined {
+  if (!isJsonObject(value)) return undefined;
+  const { by, client, edits, names, timeMs } = value;
+  const isWhole =
+    typeof edits === 'string' &&
+    typeof timeMs === 'number' &&
+    Math.abs(timeMs) <= timeMsMax &&
+    typeof client === 'number' &&
+    isJsonObject(names) &&
+    Object.values(names).every(isText) &&
+    Array.isArray(by) &&
+    by.every(isText);
+  if (!isWhole) return undefined;
+  try {
+    const state = decodeSnapshot(fromBase64(edits));
+    return { by, client, edits, names: names as Entry['names'], timeMs, state };
+  } catch {
+    return undefined;
+  }
+}
+
+function isText(value: unknown): value is string {
+  return typeof value === 'string';
+}
+
+/** What the text had in the first `count` versions. One more than there are stands for the present. */
+function stateAt(doc: Doc, count: number): Snapshot {
+  const entries = entriesOf(doc);
+  if (count > entries.length) return snapshot(doc);
+  return entries.slice(0, count).reduce((all, { state }) => union(all, state), emptySnapshot);
+}
+
+function union(a: Snapshot, b: Snapshot): Snapshot {
+  const clocks = new Map(a.sv);
+  for (const [client, clock] of b.sv) clocks.set(client, Math.max(clock, clocks.get(client) ?? 0));
+  return createSnapshot(mergeDeleteSets([a.ds, b.ds]), clocks);
+}
+
+/** The edits that no version has. */
+function newEdits(doc: Doc, present = snapshot(doc)): Snapshot | undefined {
+  const entries = entriesOf(doc);
+  const known = stateAt(doc, entries.length);
+  const writers = new Set([doc.clientID, ...entries.map(({ client }) => client)]);
+  const clocks = [...present.sv].filter(
+    ([client, clock]) => clock > (known.sv.get(client) ?? 0) && !writers.has(client),
+  );
+  const deletions = createDeleteSet();
+  for (const [client, ranges] of present.ds.clients) {
+    const left = without(ranges, known.ds.clients.get(client) ?? []);
+    if (left.length > 0) deletions.clients.set(client, left);
+  }
+  if (clocks.length === 0 && deletions.clients.size === 0) return undefined;
+  return createSnapshot(deletions, new Map(clocks));
+}
+
+interface Range {
+  readonly clock: number;
+  readonly len: number;
+}
+
+/** Takes ranges away from others. Both lists are in order, and their ranges do not overlap. */
+function without(ranges: readonly Range[], taken: readonly Range[]): Range[] {
+  return ranges.flatMap(({ clock, len }) => {
+    const left: Range[] = [];
+    let at = clock;
+    for (const other of taken) {
+      if (other.clock >= clock + len) break;
+      if (other.clock > at) left.push({ clock: at, len: other.clock - at });
+      at = Math.max(at, other.clock + other.len);
+    }
+    if (at < clock + len) left.push({ clock: at, len: clock + len - at });
+    return left;
+  });
+}

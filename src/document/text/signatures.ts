@@ -1,0 +1,66 @@
+/**
+ * Says who made the edits of a shared text. Yjs knows the author of a character by a number, and does not know who deleted one.
+ * So an editor signs its edits, in the list that also has the versions. Nodes do not check a signature.
+ *
+ *     {"by": "Ben", "client": 7, "clock": 40, "deleted": [[3, 5, 6]]}       7 is Ben. He deleted six characters of author 3
+ */
+
+import { createID, type Doc, getItemCleanStart, getState, type ID, type Transaction } from 'yjs';
+import { isJsonObject } from '../json/json-values.ts';
+
+/** The name of the list in Yjs. */
+export const historyName = 'history';
+
+/** Characters of one author that follow each other. */
+export type Span = readonly [client: number, clock: number, length: number];
+
+export interface Signature {
+  readonly by: string;
+  /** The editor's number, and the count of its edits before the signature. */
+  readonly client: number;
+  readonly clock: number;
+  readonly timeMs: number;
+  readonly deleted: readonly Span[];
+  /** The time of the version that the edit brought back. */
+  readonly restoresMs?: number;
+}
+
+export function sign(doc: Doc, signed: Omit<Signature, 'client' | 'clock'>): void {
+  const client = doc.clientID;
+  doc.getArray<Signature>(historyName).push([{ ...signed, client, clock: getState(doc.store, client) }]);
+}
+
+export function signaturesOf(doc: Doc): readonly Signature[] {
+  return doc.getArray(historyName).toArray().filter(isSignature);
+}
+
+/** Gives a function that names the person who deleted an item of Yjs. It holds until the transaction ends. */
+export function deletersIn(transaction: Transaction): (id: ID) => string | undefined {
+  const { doc } = transaction;
+  const spans = new Map<number, { from: number; to: number; by: string }[]>();
+  for (const { by, deleted } of signaturesOf(doc)) {
+    for (const [client, from, length] of deleted) {
+      if (!spans.has(client)) spans.set(client, []);
+      spans.get(client)!.push({ from, to: from + length, by });
+      // Yjs joins deleted neighbours into one item, also when two people deleted them.
+      for (const clock of [from, from + length])
+        if (clock < getState(doc.store, client)) getItemCleanStart(transaction, createID(client, clock));
+    }
+  }
+  return ({ client, clock }) => spans.get(client)?.find(({ from, to }) => from <= clock && clock < to)?.by;
+}
+
+function isSignature(value: unknown): value is Signature {
+  if (!isJsonObject(value)) return false;
+  const { by, client, clock, deleted, restoresMs = 0, timeMs } = value;
+  return (
+    typeof by === 'string' &&
+    [client, clock, restoresMs, timeMs].every(isCount) &&
+    Array.isArray(deleted) &&
+    deleted.every((span) => Array.isArray(span) && span.length === 3 && span.every(isCount))
+  );
+}
+
+function isCount(value: unknown): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}

@@ -1,0 +1,65 @@
+import { expect, it } from 'vitest';
+import { applyUpdate, encodeStateAsUpdate, snapshot } from 'yjs';
+import { digest128 } from '../../runtime/digest.ts';
+import { emptyText, sharedText } from './live-text.ts';
+import { clashesOf, noteClashes } from './text-clashes.ts';
+
+/** Two people change the text apart, and then meet. */
+function meet(
+  before: string,
+  ...changes: readonly ((text: ReturnType<ReturnType<typeof emptyText>['getText']>) => void)[]
+) {
+  const begun = emptyText();
+  begun.getText('text').insert(0, before);
+  const sides = changes.map((change) => {
+    const doc = emptyText();
+    applyUpdate(doc, encodeStateAsUpdate(begun));
+    change(doc.getText('text'));
+    return doc;
+  });
+  const merged = emptyText();
+  for (const side of sides) applyUpdate(merged, encodeStateAsUpdate(side));
+  const states = [snapshot(sides[0]!), snapshot(sides[1]!)] as const;
+  noteClashes(merged, states, digest128);
+  noteClashes(merged, states, digest128);
+  return { clashes: [...clashesOf(merged).values()], text: sharedText(merged) };
+}
+
+it('notes the lines that both have changed, once, and keeps the words of both', () => {
+  const { clashes, text } = meet(
+    'Monday\nLunch at noon\nHome',
+    (one) => {
+      one.delete(16, 4);
+      one.insert(16, 'one');
+    },
+    (other) => {
+      other.delete(16, 4);
+      other.insert(16, 'two');
+    },
+  );
+  expect(text).toMatch(/Lunch at (onetwo|twoone)\nHome$/);
+  expect(clashes).toEqual([{ sides: ['Lunch at one', 'Lunch at two'] }]);
+});
+
+it.each([
+  ['different lines', (one: string) => one.length, () => 0],
+  ['one side only', () => 0, undefined],
+])('has nothing to say when they changed %s', (_what, first, second) => {
+  const before = 'a\nb\nc';
+  const { clashes } = meet(
+    before,
+    (text) => text.insert(first(before), 'x'),
+    (text) => second && text.insert(second(), 'y'),
+  );
+  expect(clashes).toEqual([]);
+});
+
+it('notes a clash in a text of very many lines', () => {
+  const before = Array.from({ length: 25_000 }, (_, line) => `line ${line}`).join('\n');
+  const { clashes } = meet(
+    before,
+    (text) => text.insert(0, 'a '),
+    (text) => text.insert(4, 's'),
+  );
+  expect(clashes).toEqual([{ sides: ['a line 0', 'lines 0'] }]);
+});
