@@ -8,7 +8,7 @@ import { createAccess } from '../src/access/access.ts';
 import { limits } from '../src/config.ts';
 import type { CreateOptions, Databases } from '../src/database/databases.ts';
 import { openDatabases } from '../src/database/databases.ts';
-import { LeaderlessTurn } from '../src/database/leaderless-turn.ts';
+import { LeaderlessTurn } from '../src/database/leaderless/leaderless-turn.ts';
 import { createApp } from '../src/http/app.ts';
 import { settingsFrom } from '../src/leaderless/core/presets.ts';
 import { digest128 } from '../src/runtime/digest.ts';

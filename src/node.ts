@@ -23,7 +23,7 @@ import { Pages } from './collaborate/pages.ts';
 import type { OpenOptions } from './config.ts';
 import { type NodeSettings, resolveOptions } from './config.ts';
 import type { Databases } from './database/databases.ts';
-import { DocumentRepair } from './database/document-repair.ts';
+import { DocumentRepair } from './database/repair/document-repair.ts';
 import { NodeFunctions } from './functions/node-functions.ts';
 import { isWildcard, listen } from './http/listening.ts';
 import { InProcessClients, type InProcessFetch } from './http/server/in-process.ts';

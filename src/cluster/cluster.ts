@@ -10,7 +10,7 @@ import type { Databases, RouteWrites } from '../database/databases.ts';
 import { checkName } from '../database/databases.ts';
 import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
-import type { Writes } from '../database/writes.ts';
+import type { Writes } from '../database/writing/writes.ts';
 import { failure, onceBegun } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Command } from '../log/catalog/commands.ts';

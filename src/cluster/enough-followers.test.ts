@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { AckSettings } from '../database/model.ts';
 import { edit } from '../database/test-database.ts';
-import type { AckWish } from '../database/writes.ts';
+import type { AckWish } from '../database/writing/writes.ts';
 import { TestLog } from './test-log.ts';
 
 const byTwo: AckSettings = { policy: 'semi-sync', followers: 2, onTimeout: 'fail', timeoutMs: 1_000 };

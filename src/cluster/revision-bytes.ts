@@ -5,7 +5,7 @@
  *             [u32 attachments (JSON)] │ [u16 parents: utf8 each] │ [u48 ms │ u16 counter │ utf8 node] │ u32 body
  */
 
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import { type Revision, revisionOf } from '../document/graph/revision.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';

@@ -4,9 +4,9 @@
  */
 
 import { WebSocketServer } from 'ws';
+import { withoutWaiting } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { withoutWaiting } from '../database/merge-queue.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';

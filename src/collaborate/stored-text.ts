@@ -1,6 +1,6 @@
 /**
  * The stored side of a page: reads what the database has, and writes what the editors made. The long work is in
- * database/page-text.ts, and runs in a thread.
+ * database/text/page-text.ts, and runs in a thread.
  *
  * A read adds the stored state to the page and never replaces it. So a page loses nothing when somebody else writes the
  * document, and a node may read an old replica.
@@ -15,13 +15,13 @@ import {
   type Snapshot,
   snapshot,
 } from 'yjs';
+import { beyondBudget, runJob, textWeight } from '../database/conflicts/merge-queue.ts';
+import { contentBytesMax } from '../database/conflicts/merge-sides.ts';
 import type { Database } from '../database/database.ts';
-import { recordOf } from '../database/edited-revision.ts';
-import { beyondBudget, runJob, textWeight } from '../database/merge-queue.ts';
-import { contentBytesMax } from '../database/merge-sides.ts';
 import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
-import type { PageAndDocument } from '../database/page-text.ts';
-import type { BodyRecord } from '../database/records.ts';
+import type { BodyRecord } from '../database/storage/records.ts';
+import type { PageAndDocument } from '../database/text/page-text.ts';
+import { recordOf } from '../database/writing/edited-revision.ts';
 import type { AttachmentStub } from '../document/document.ts';
 import { encodeGraph } from '../document/graph/graph-codec.ts';
 import type { Revision } from '../document/graph/revision.ts';

@@ -4,11 +4,11 @@ import type { Digest } from '../document/graph/revision.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import type { KeyRange, Store } from '../store/store.ts';
+import type { SizeRules } from './admission/size-limit.ts';
+import type { Judge } from './admission/validation.ts';
 import type { Database } from './database.ts';
-import type { LeaderlessOptions } from './leaderless.ts';
-import type { SizeRules } from './size-limit.ts';
-import type { Judge } from './validation.ts';
-import type { Writes } from './writes.ts';
+import type { LeaderlessOptions } from './leaderless/leaderless.ts';
+import type { Writes } from './writing/writes.ts';
 
 export interface DatabaseContext {
   readonly name: string;

@@ -12,30 +12,32 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import { isLost } from '../store/changed-on-disk.ts';
 import { keyKinds } from '../store/keys.ts';
 import type { CommitOptions } from '../store/store.ts';
-import { allDocuments, allDocumentsByIds } from './all-documents.ts';
-import type { ApplySettings } from './apply.ts';
-import { type BlobContent, Blobs } from './blobs.ts';
-import { CommitSignal, changes, pendingAfter, readBuckets, startOf } from './changes.ts';
-import { compactDatabase, isCompactionDue, isCompactionOwed } from './compaction.ts';
-import { type ConflictsPage, type ConflictsQuery, listConflicts, notListedYet } from './conflict-list.ts';
-import { ConflictSettler } from './conflict-settler.ts';
-import type { DatabaseContext } from './context.ts';
+import { proposedByEdit, proposedByReplication } from './admission/proposals.ts';
+import { SizeLimit } from './admission/size-limit.ts';
+import { readDesigns, Validation } from './admission/validation.ts';
+import {
+  type ConflictsPage,
+  type ConflictsQuery,
+  listConflicts,
+  notListedYet,
+} from './conflicts/conflict-list.ts';
+import { ConflictSettler } from './conflicts/conflict-settler.ts';
 import {
   type ExplainedConflict,
   explainConflict,
   type ShownConflict,
   showConflict,
-} from './explained-conflict.ts';
-import { FeedChapters } from './feed-chapters.ts';
-import { type HashTree, openHashTree } from './hash-tree.ts';
-import { type History, readHistory } from './history.ts';
-import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './index-feed.ts';
-import { LeaderlessPart } from './leaderless.ts';
+} from './conflicts/explained-conflict.ts';
+import type { DatabaseContext } from './context.ts';
+import { CommitSignal, changes, pendingAfter, readBuckets, startOf } from './feed/changes.ts';
+import { FeedChapters } from './feed/feed-chapters.ts';
+import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './feed/index-feed.ts';
+import { OtherFeeds } from './feed/other-feeds.ts';
+import { mayShowChange, mayShowPlace } from './feed/shown-changes.ts';
+import { type HashTree, openHashTree } from './leaderless/hash-tree.ts';
+import { LeaderlessPart } from './leaderless/leaderless.ts';
 import type { LocalDocument, LocalDocumentsQuery } from './local-documents.ts';
 import { localDocuments, readLocal } from './local-documents.ts';
-import { type InTurnContext, LocalWrites } from './local-writes.ts';
-import { countersAnew } from './lost-counters.ts';
-import { Mending } from './mending.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
@@ -55,9 +57,8 @@ import type {
   RevisionDifference,
   SecurityObject,
 } from './model.ts';
-import { OtherFeeds } from './other-feeds.ts';
-import { proposedByEdit, proposedByReplication } from './proposals.ts';
-import { type PurgeRecord, purgeRecords } from './purge-records.ts';
+import { allDocuments, allDocumentsByIds } from './reading/all-documents.ts';
+import { type History, readHistory } from './reading/history.ts';
 import {
   countRevisions,
   type DifferenceOptions,
@@ -65,20 +66,24 @@ import {
   openRevisions,
   readDocument,
   revisionsDifference,
-} from './reads.ts';
+} from './reading/reads.ts';
+import { type DatabaseSnapshot, snapshotOf } from './reading/snapshot.ts';
+import { readSynced } from './reading/synced-reads.ts';
+import { countersAnew } from './repair/lost-counters.ts';
+import { Mending } from './repair/mending.ts';
 import type { ConflictResolver, DatabaseSettings } from './settings.ts';
 import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
-import { mayShowChange, mayShowPlace } from './shown-changes.ts';
-import { SizeLimit } from './size-limit.ts';
-import { type DatabaseSnapshot, snapshotOf } from './snapshot.ts';
-import { readSynced } from './synced-reads.ts';
-import { TextStates, withStates } from './text-states.ts';
-import type { Transaction } from './transaction.ts';
-import type { Counters, TurnContext, TurnResult } from './turn.ts';
-import { NO_COUNTS, Turn } from './turn.ts';
-import { readDesigns, Validation } from './validation.ts';
-import { Writer } from './writer.ts';
-import type { WriteOptions, Writes } from './writes.ts';
+import { type BlobContent, Blobs } from './storage/blobs.ts';
+import { compactDatabase, isCompactionDue, isCompactionOwed } from './storage/compaction.ts';
+import { type PurgeRecord, purgeRecords } from './storage/purge-records.ts';
+import { TextStates, withStates } from './text/text-states.ts';
+import type { ApplySettings } from './writing/apply.ts';
+import { type InTurnContext, LocalWrites } from './writing/local-writes.ts';
+import type { Transaction } from './writing/transaction.ts';
+import type { Counters, TurnContext, TurnResult } from './writing/turn.ts';
+import { NO_COUNTS, Turn } from './writing/turn.ts';
+import { Writer } from './writing/writer.ts';
+import type { WriteOptions, Writes } from './writing/writes.ts';
 
 const noneLost: Mending['lost'] = new Map();
 

@@ -18,13 +18,13 @@ import {
 } from '../store/keys.ts';
 import type { Operation, Store } from '../store/store.ts';
 import { isLogged } from '../strategies.ts';
+import type { SizeRules } from './admission/size-limit.ts';
+import type { Judge } from './admission/validation.ts';
 import type { Database } from './database.ts';
 import { openDatabase } from './database.ts';
 import type { Replication } from './model.ts';
 import { keepSettings, returnSettings } from './settings-document.ts';
-import type { SizeRules } from './size-limit.ts';
-import type { Judge } from './validation.ts';
-import type { Writes } from './writes.ts';
+import type { Writes } from './writing/writes.ts';
 
 export interface DatabasesContext {
   readonly store: Store;

@@ -8,10 +8,10 @@ import { unlessLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds, textOf } from '../store/keys.ts';
 import type { Store } from '../store/store.ts';
-import { idRange } from './all-documents.ts';
 import type { AllDocumentsQuery } from './model.ts';
-import type { Turn } from './turn.ts';
-import type { LocalWrite } from './writes.ts';
+import { idRange } from './reading/all-documents.ts';
+import type { Turn } from './writing/turn.ts';
+import type { LocalWrite } from './writing/writes.ts';
 
 export interface LocalDocument {
   readonly id: string;

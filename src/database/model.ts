@@ -6,7 +6,7 @@ import type { Stamp } from '../document/stamp.ts';
 import type { TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import type { TextStates } from './text-states.ts';
+import type { TextStates } from './text/text-states.ts';
 
 /** One stored revision of a document. */
 export interface DocumentRevision {

@@ -10,10 +10,10 @@ import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
 import type { MemoryStore } from '../store/memory-store.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
+import type { Judge } from './admission/validation.ts';
 import type { Database } from './database.ts';
 import { Databases, type RouteWrites } from './databases.ts';
 import type { ChangesBatch, DocumentEdit, EditOutcome, ReplicatedRevision, Replication } from './model.ts';
-import type { Judge } from './validation.ts';
 
 /** Runs the functions in this thread, which is safe only for the tests' own code: `throw 'no'` is a refusal. */
 export const judgeAtOnce: Judge = async (functions, texts) =>

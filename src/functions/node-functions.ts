@@ -11,9 +11,9 @@
  * 3. Databases take turns in each thread. The feeds of a database have one turn together, apart from its writes.
  */
 
+import { type Judge, shownToFunctions } from '../database/admission/validation.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangesFilter, DesignText, DocumentRevision } from '../database/model.ts';
-import { type Judge, shownToFunctions } from '../database/validation.ts';
 import { renderDocument } from '../document/document.ts';
 import { assert, failure, type TercetError } from '../errors.ts';
 import { digest128 } from '../runtime/digest.ts';

@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { IndexedPlace } from '../database/index-feed.ts';
+import type { IndexedPlace } from '../database/feed/index-feed.ts';
 import { TercetError } from '../errors.ts';
 import type { DesignIndexes, IndexDefinition } from '../services/indexes.ts';
 

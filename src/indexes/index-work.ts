@@ -7,7 +7,7 @@
  */
 
 import { createHash, randomInt } from 'node:crypto';
-import type { IndexedPlace } from '../database/index-feed.ts';
+import type { IndexedPlace } from '../database/feed/index-feed.ts';
 import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors.ts';

@@ -12,7 +12,12 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { hasReached, type IndexChange, type IndexedPlace, type IndexFeed } from '../database/index-feed.ts';
+import {
+  hasReached,
+  type IndexChange,
+  type IndexedPlace,
+  type IndexFeed,
+} from '../database/feed/index-feed.ts';
 import { documentParts } from '../document/document.ts';
 import { failure, isErrorCode } from '../errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';

@@ -1,6 +1,6 @@
 /** The questions of the node to the thread that keeps its indexes. */
 
-import type { IndexedPlace } from '../database/index-feed.ts';
+import type { IndexedPlace } from '../database/feed/index-feed.ts';
 import { type ErrorCode, failure } from '../errors.ts';
 import type { IndexDefinition, IndexReduce, RowQuery } from '../services/indexes.ts';
 

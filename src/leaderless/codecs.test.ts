@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import { type Revision, revisionOf } from '../document/graph/revision.ts';
 import { graphOf } from '../document/graph/revision-graph.ts';
 import { GarbageError } from '../peers/peer-frames.ts';

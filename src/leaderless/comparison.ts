@@ -3,8 +3,8 @@
  * exchange; this driver asks the questions, reads buckets, and fetches and sends documents, at a pace that clients do not feel.
  */
 
-import { committedOf } from '../database/leaderless.ts';
-import { type WholeRevision, wholeDocument } from '../database/whole-documents.ts';
+import { committedOf } from '../database/leaderless/leaderless.ts';
+import { type WholeRevision, wholeDocument } from '../database/reading/whole-documents.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { assert, TercetError } from '../errors.ts';
 import { messages } from '../peers/messages.ts';

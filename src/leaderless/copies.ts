@@ -1,7 +1,7 @@
 /** Fetches documents that the disk damaged here from the other owners: all leaves, with their stamps, and graves. */
 
-import type { Copies } from '../database/mending.ts';
 import type { ReplicatedRevision } from '../database/model.ts';
+import type { Copies } from '../database/repair/mending.ts';
 import type { Joining } from './joining.ts';
 import type { ReplicaCaller } from './replica-caller.ts';
 import type { ReplicaSet } from './replica-sets.ts';

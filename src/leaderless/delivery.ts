@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import type { Verdict } from './answer-codec.ts';
 import type { Reply } from './call-batches.ts';
 import type { ContentSender } from './contents.ts';

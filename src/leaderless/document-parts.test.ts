@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Database } from '../database/database.ts';
 import { arrival } from '../database/test-database.ts';
-import type { QuorumReceipt } from '../database/writes.ts';
+import type { QuorumReceipt } from '../database/writing/writes.ts';
 import { until } from '../peers/test-peers.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
 import { settingsFrom } from './core/presets.ts';

@@ -7,8 +7,8 @@
  *     n3 has a batch durable     ──► forget      if it fails, each further try comes later
  */
 
-import { committedOf } from '../database/leaderless.ts';
-import { type WholeRevision, wholeDocument } from '../database/whole-documents.ts';
+import { committedOf } from '../database/leaderless/leaderless.ts';
+import { type WholeRevision, wholeDocument } from '../database/reading/whole-documents.ts';
 import { TercetError } from '../errors.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';

@@ -4,14 +4,14 @@
  */
 
 import type { Database } from '../database/database.ts';
-import { committedOf } from '../database/leaderless.ts';
-import type { OpenOptions } from '../database/reads.ts';
+import { committedOf } from '../database/leaderless/leaderless.ts';
+import type { OpenOptions } from '../database/reading/reads.ts';
 import {
   leafRevisions,
   shownLeaves,
   type WholeRevision,
   wholeDocument,
-} from '../database/whole-documents.ts';
+} from '../database/reading/whole-documents.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { batchBytesMax } from './core/batches.ts';
 import { digestOfLeaves } from './core/hash-buckets.ts';

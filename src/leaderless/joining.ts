@@ -1,10 +1,10 @@
 /** Joins revisions of other replicas into this node's replica, contents of attachments first. */
 
-import { applyTogether } from '../database/apply.ts';
-import { committedOf } from '../database/leaderless.ts';
-import { togetherWhileRoom } from '../database/siblings.ts';
-import { inTurns } from '../database/turn-cost.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import { togetherWhileRoom } from '../database/conflicts/siblings.ts';
+import { committedOf } from '../database/leaderless/leaderless.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
+import { applyTogether } from '../database/writing/apply.ts';
+import { inTurns } from '../database/writing/turn-cost.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors.ts';
 import { messages } from '../peers/messages.ts';

@@ -1,7 +1,7 @@
 /** Handles the questions of other nodes about leaderless databases. */
 
 import type { Database } from '../database/database.ts';
-import { purgeInTurn } from '../database/local-writes.ts';
+import { purgeInTurn } from '../database/writing/local-writes.ts';
 import { TercetError } from '../errors.ts';
 import type { Answering, Inbox, PeerRequest } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';

@@ -1,8 +1,8 @@
 /** Reads of leaderless databases: the union of what R of N replicas know of a document. */
 
-import { type DocumentReader, joinedReader, readerOf } from '../database/joined-reads.ts';
-import { committedOf } from '../database/leaderless.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import { committedOf } from '../database/leaderless/leaderless.ts';
+import { type DocumentReader, joinedReader, readerOf } from '../database/reading/joined-reads.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import { failure } from '../errors.ts';
 import { lackingOf } from './core/held-revisions.ts';
 import { documentHere } from './holding.ts';

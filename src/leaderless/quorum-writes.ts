@@ -9,8 +9,7 @@
  * The turn of this node's database with its fsync, and the round trip to the others, run at the same time.
  */
 
-import { type ApplySettings, applyEdits, applyTogether } from '../database/apply.ts';
-import type { BlobContent } from '../database/blobs.ts';
+import { togetherWhileRoom } from '../database/conflicts/siblings.ts';
 import type { Database } from '../database/database.ts';
 import type {
   BlobReference,
@@ -19,11 +18,12 @@ import type {
   PurgeOutcome,
   ReplicatedRevision,
 } from '../database/model.ts';
+import { type WholeRevision, wholeRevisionsInTurn } from '../database/reading/whole-documents.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
-import { togetherWhileRoom } from '../database/siblings.ts';
-import { isDesignId, type Turn } from '../database/turn.ts';
-import { type WholeRevision, wholeRevisionsInTurn } from '../database/whole-documents.ts';
-import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../database/writes.ts';
+import type { BlobContent } from '../database/storage/blobs.ts';
+import { type ApplySettings, applyEdits, applyTogether } from '../database/writing/apply.ts';
+import { isDesignId, type Turn } from '../database/writing/turn.ts';
+import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../database/writing/writes.ts';
 import { notAfterNow } from '../document/stamp.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';

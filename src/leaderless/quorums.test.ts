@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { bodyValue, edit, revisionOf, write } from '../database/test-database.ts';
-import type { QuorumReceipt } from '../database/writes.ts';
+import type { QuorumReceipt } from '../database/writing/writes.ts';
 import { until } from '../peers/test-peers.ts';
 import { settingsFrom } from './core/presets.ts';
 import { closeReplicaNodes, startReplica, startReplicas } from './test-replicas.ts';

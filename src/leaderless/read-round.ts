@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import type { Digest, Revision } from '../document/graph/revision.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { DocumentName, ToldDigest } from './answer-codec.ts';

@@ -3,7 +3,7 @@
 import { afterEach, expect, it } from 'vitest';
 import type { Replication } from '../database/model.ts';
 import { bodyValue, edit } from '../database/test-database.ts';
-import type { QuorumReceipt } from '../database/writes.ts';
+import type { QuorumReceipt } from '../database/writing/writes.ts';
 import { until } from '../peers/test-peers.ts';
 import { settingsFrom } from './core/presets.ts';
 import { closeReplicaNodes, type ReplicaNode, startReplica } from './test-replicas.ts';

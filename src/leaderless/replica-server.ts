@@ -5,12 +5,12 @@
  * durable.
  */
 
-import { applyReplicated } from '../database/apply.ts';
+import { settlingTogether, togetherWhileRoom } from '../database/conflicts/siblings.ts';
 import type { Database } from '../database/database.ts';
-import { settlingTogether, togetherWhileRoom } from '../database/siblings.ts';
-import type { Turn } from '../database/turn.ts';
-import { inTurns } from '../database/turn-cost.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
+import { applyReplicated } from '../database/writing/apply.ts';
+import type { Turn } from '../database/writing/turn.ts';
+import { inTurns } from '../database/writing/turn-cost.ts';
 import { revisionOf } from '../document/graph/revision.ts';
 import { nodeOf } from '../document/graph/revision-graph.ts';
 import { TercetError } from '../errors.ts';

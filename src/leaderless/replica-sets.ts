@@ -2,7 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { LeaderlessPart } from '../database/leaderless.ts';
+import type { LeaderlessPart } from '../database/leaderless/leaderless.ts';
 import type { ReplicaOwner, Replication } from '../database/model.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';

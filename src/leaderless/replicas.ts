@@ -2,11 +2,11 @@
 
 import type { Database } from '../database/database.ts';
 import type { RouteWrites } from '../database/databases.ts';
-import { purgeInTurn } from '../database/local-writes.ts';
-import type { CopySource } from '../database/mending.ts';
 import type { PurgeOutcome } from '../database/model.ts';
+import type { CopySource } from '../database/repair/mending.ts';
 import { someNames } from '../database/some-names.ts';
-import type { QuorumWish } from '../database/writes.ts';
+import { purgeInTurn } from '../database/writing/local-writes.ts';
+import type { QuorumWish } from '../database/writing/writes.ts';
 import { failure } from '../errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type {

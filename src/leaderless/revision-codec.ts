@@ -15,7 +15,7 @@ import {
   readRevision,
   writeRevision,
 } from '../cluster/revision-bytes.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';

@@ -10,7 +10,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { WholeRevision } from '../database/whole-documents.ts';
+import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { LeaderlessSettings } from './core/leaderless-settings.ts';
 import {

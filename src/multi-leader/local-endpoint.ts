@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { functionRequest } from '../database/function-request.ts';
+import { functionRequest } from '../database/feed/function-request.ts';
 import type {
   AttachmentEdit,
   Author,

@@ -1,7 +1,7 @@
 /** The multi-leader databases of a node. It writes into its own replicas, and peers copy them. */
 
 import type { Database } from '../database/database.ts';
-import type { CopySource } from '../database/mending.ts';
+import type { CopySource } from '../database/repair/mending.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { classify, type WantedRevisions } from './endpoint.ts';
 import { pullFrom } from './linked-peer.ts';

@@ -2,8 +2,8 @@
 
 import { limits } from '../config.ts';
 import type { Database } from '../database/database.ts';
-import type { Copies, Damaged } from '../database/mending.ts';
 import type { AttachmentEdit, ReplicatedRevision } from '../database/model.ts';
+import type { Copies, Damaged } from '../database/repair/mending.ts';
 import type { AttachmentStub } from '../document/document.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import {

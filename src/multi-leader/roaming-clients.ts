@@ -4,7 +4,7 @@
  * Each replica of a multi-leader or leaderless database counts its changes and keeps its local documents by itself.
  * Three things let such a client still see one database:
  *
- * - **Places** in other nodes' feeds go with every sequence; see database/other-feeds.ts.
+ * - **Places** in other nodes' feeds go with every sequence; see database/feed/other-feeds.ts.
  * - **Checkpoints.** A client records in `_local` documents how far it has replicated. The node that writes one sends it
  *   to the others. Before a node reads one, it asks the others for a later version.
  * - **Revisions.** A client may have read of a revision in one node's feed and ask another node for it. If that node

@@ -1,7 +1,7 @@
 /** Leaderless databases, as HTTP uses them; src/leaderless implements them. */
 
-import type { DocumentReader } from '../database/joined-reads.ts';
-import type { QuorumWish } from '../database/writes.ts';
+import type { DocumentReader } from '../database/reading/joined-reads.ts';
+import type { QuorumWish } from '../database/writing/writes.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { ActiveTask, OwnerReplacement } from './services.ts';
 

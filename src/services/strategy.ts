@@ -5,8 +5,8 @@
 
 import type { Database } from '../database/database.ts';
 import type { RouteWrites } from '../database/databases.ts';
-import type { CopySource } from '../database/mending.ts';
-import type { Writes } from '../database/writes.ts';
+import type { CopySource } from '../database/repair/mending.ts';
+import type { Writes } from '../database/writing/writes.ts';
 import type { StrategyName } from '../strategies.ts';
 
 export interface Strategy {

@@ -25,15 +25,15 @@
  *     a sha256                   blob record: digest, length, where its chunks are
  *     A chunk-set number         blob chunks
  *     p purge-sequence           purge record
- *     z                          the last compaction that ended here: see database/compaction.ts
- *     e                          chapters of the changes feed: see database/feed-chapters.ts (JSON)
- *     o sequence                 a document in conflict, at its latest change: see database/conflict-list.ts
- *     v                          documents that left the feed without a change: see database/vanished.ts (JSON)
+ *     z                          the last compaction that ended here: see database/storage/compaction.ts
+ *     e                          chapters of the changes feed: see database/feed/feed-chapters.ts (JSON)
+ *     o sequence                 a document in conflict, at its latest change: see database/conflicts/conflict-list.ts
+ *     v                          documents that left the feed without a change: see database/feed/vanished.ts (JSON)
  *     of leaderless databases only:
- *     t part                     sums of 256 buckets of the hash tree: see database/hash-tree.ts
+ *     t part                     sums of 256 buckets of the hash tree: see database/leaderless/hash-tree.ts
  *     j number                   sums that one batch changed since, and the ids it brought
  *     d number                   the same without ids, of earlier builds
- *     i hash-bucket …            which documents are in 32 buckets: see database/bucket-ids.ts
+ *     i hash-bucket …            which documents are in 32 buckets: see database/leaderless/bucket-ids.ts
  *     g id-digest                grave of a forgotten document; the digest begins with the bucket
  *     f id* revision             revision in quarantine
  *     w                          this replica has recovered the data of its lost disk

@@ -15,7 +15,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import type { IndexedPlace } from '../../src/database/index-feed.ts';
+import type { IndexedPlace } from '../../src/database/feed/index-feed.ts';
 import { renderDocument } from '../../src/document/document.ts';
 import { NodeIndexes } from '../../src/indexes/indexes.ts';
 import { compareValues } from '../../src/query/collation.ts';

@@ -32,7 +32,7 @@ export const importDirection: Rule = {
   broken: [
     example('src/document/graph/winner.ts', "import { commit } from '../store/store.ts';"),
     example('src/store/keys.ts', "import type { Database } from '../database/database.ts';"),
-    example('src/database/apply.ts', "export { app } from '../http/app.ts';"),
+    example('src/database/writing/apply.ts', "export { app } from '../http/app.ts';"),
     example('src/leaderless/core/hints.ts', "import { vote } from '../../group/raft/raft.ts';"),
     example(
       'src/multi-leader/core/ends.ts',
@@ -99,7 +99,7 @@ export const noNodeModules: Rule = {
 export const packagesStayHome: Rule = {
   name: 'a package behind a port is imported by its adapter only',
   why: 'the choice of a store must stay a choice of one file',
-  broken: [example('src/database/apply.ts', "import { ClassicLevel } from 'classic-level';")],
+  broken: [example('src/database/writing/apply.ts', "import { ClassicLevel } from 'classic-level';")],
   allowed: [example('src/store/level-store.ts', "import { ClassicLevel } from 'classic-level';")],
   find: (file) =>
     file.imports

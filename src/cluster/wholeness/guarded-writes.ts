@@ -6,7 +6,7 @@
 
 import type { RouteWrites } from '../../database/databases.ts';
 import type { EditOutcome } from '../../database/model.ts';
-import type { Writes } from '../../database/writes.ts';
+import type { Writes } from '../../database/writing/writes.ts';
 import type { Wholeness } from '../../services/wholeness.ts';
 import type { Drops } from './drops.ts';
 

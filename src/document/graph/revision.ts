@@ -76,7 +76,7 @@ export interface RevisionContent {
   /** Name and digest of each attachment, in any order. */
   readonly attachmentDigests: readonly (readonly [name: string, digest: string])[];
   /**
-   * Distinguishes this edit from an equal one by another client; see database/edited-revision.ts. It has no line breaks.
+   * Distinguishes this edit from an equal one by another client; see database/writing/edited-revision.ts. It has no line breaks.
    */
   readonly idempotencyKey?: string | undefined;
 }

@@ -1,9 +1,8 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
 import { limits } from '../../config.ts';
-import type { BlobContent } from '../../database/blobs.ts';
+import { tooManyAttachments, tooManyRevisions } from '../../database/admission/growth.ts';
 import type { Database } from '../../database/database.ts';
-import { tooManyAttachments, tooManyRevisions } from '../../database/growth.ts';
 import type {
   AttachmentEdit,
   BlobReference,
@@ -11,6 +10,7 @@ import type {
   EditOutcome,
   ReplicatedRevision,
 } from '../../database/model.ts';
+import type { BlobContent } from '../../database/storage/blobs.ts';
 import { type AttachmentInput, type ParsedDocument, parseDocument } from '../../document/document.ts';
 import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { namesInOrder } from '../../document/json/json-reader.ts';

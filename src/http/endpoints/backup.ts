@@ -16,7 +16,7 @@
 import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
-import type { DatabaseSnapshot } from '../../database/snapshot.ts';
+import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';

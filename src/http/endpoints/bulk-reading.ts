@@ -3,7 +3,7 @@
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { OpenRevision } from '../../database/model.ts';
-import type { OpenOptions } from '../../database/reads.ts';
+import type { OpenOptions } from '../../database/reading/reads.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';

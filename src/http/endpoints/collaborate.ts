@@ -11,8 +11,8 @@
  */
 
 import { limits } from '../../config.ts';
+import { runJob, textWeight } from '../../database/conflicts/merge-queue.ts';
 import type { Database } from '../../database/database.ts';
-import { runJob, textWeight } from '../../database/merge-queue.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';

@@ -10,9 +10,9 @@
  */
 
 import { limits } from '../../config.ts';
-import type { ConflictRow } from '../../database/conflict-list.ts';
+import type { ConflictRow } from '../../database/conflicts/conflict-list.ts';
+import type { ConflictOutline } from '../../database/conflicts/explained-conflict.ts';
 import type { Database } from '../../database/database.ts';
-import type { ConflictOutline } from '../../database/explained-conflict.ts';
 import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';

@@ -1,8 +1,8 @@
 /** GET and HEAD of a document: plain, a revision of it, several at once (`open_revs`), with its attachments. */
 
 import type { Database } from '../../database/database.ts';
-import type { DocumentReader } from '../../database/joined-reads.ts';
 import type { DocumentRevision, OpenRevision, ReadOptions } from '../../database/model.ts';
+import type { DocumentReader } from '../../database/reading/joined-reads.ts';
 import { failure } from '../../errors.ts';
 import {
   contentsFor,

@@ -9,9 +9,9 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { LeaderlessPart, NamedRevision } from '../../database/leaderless.ts';
+import type { LeaderlessPart, NamedRevision } from '../../database/leaderless/leaderless.ts';
+import type { QuarantinedRevision } from '../../database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../database/model.ts';
-import type { QuarantinedRevision } from '../../database/quarantine.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -1,6 +1,6 @@
 /** `/_session`: signs a user in, shows the present user, signs out. */
 
-import { shownRoles } from '../../database/validation.ts';
+import { shownRoles } from '../../database/admission/validation.ts';
 import { failure } from '../../errors.ts';
 import type { Principal } from '../../services/services.ts';
 import { readBody } from '../exchange/body.ts';

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
-import type { Transaction } from '../../database/transaction.ts';
+import type { Transaction } from '../../database/writing/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';

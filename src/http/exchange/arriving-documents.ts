@@ -9,8 +9,8 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import type { ArrivingContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
+import type { ArrivingContent } from '../../database/storage/blobs.ts';
 import { TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';

@@ -2,7 +2,7 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import { functionRequest } from '../../database/function-request.ts';
+import { functionRequest } from '../../database/feed/function-request.ts';
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';

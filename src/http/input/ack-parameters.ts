@@ -5,7 +5,7 @@
 
 import type { AckSettings } from '../../database/model.ts';
 import { ackDefault } from '../../database/replication-default.ts';
-import type { AckWish } from '../../database/writes.ts';
+import type { AckWish } from '../../database/writing/writes.ts';
 import { oneOf, type Parameters, queryParameters, wholeNumber } from './parameters.ts';
 import type { Query } from './query.ts';
 

@@ -13,7 +13,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { QuorumReceipt, QuorumWish } from '../../database/writes.ts';
+import type { QuorumReceipt, QuorumWish } from '../../database/writing/writes.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { Mark } from '../../replication/session-marks.ts';
 import type {

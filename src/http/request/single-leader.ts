@@ -11,7 +11,7 @@
 import { performance } from 'node:perf_hooks';
 import { formatOnBehalfOf } from '../../access/on-behalf-of.ts';
 import { leaderWaitMs } from '../../config.ts';
-import type { WriteReceipt } from '../../database/writes.ts';
+import type { WriteReceipt } from '../../database/writing/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { later } from '../../replication/position.ts';
 import type { GroupPosition, LeaderServices } from '../../services/services.ts';

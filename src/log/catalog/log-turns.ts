@@ -3,13 +3,13 @@
  * if they cost too much for one. Attachments go to the disk together, before the writes that may name them.
  */
 
-import { applyReplicated } from '../../database/apply.ts';
 import type { Database } from '../../database/database.ts';
 import { putLocal } from '../../database/local-documents.ts';
-import { changeSettingsInTurn, purgeInTurn } from '../../database/local-writes.ts';
 import type { AttachmentEdit, EditOutcome } from '../../database/model.ts';
-import type { Turn } from '../../database/turn.ts';
-import { inTurns, whileRoom } from '../../database/turn-cost.ts';
+import { applyReplicated } from '../../database/writing/apply.ts';
+import { changeSettingsInTurn, purgeInTurn } from '../../database/writing/local-writes.ts';
+import type { Turn } from '../../database/writing/turn.ts';
+import { inTurns, whileRoom } from '../../database/writing/turn-cost.ts';
 import type { CommitOptions, Store } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/entry.ts';
 import { UnappliableError } from '../group/state-machine.ts';

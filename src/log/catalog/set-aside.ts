@@ -6,8 +6,8 @@
  */
 
 import { type Databases, isSystemDatabase, type PlacedDatabase } from '../../database/databases.ts';
-import { changeSettingsInTurn } from '../../database/local-writes.ts';
 import { adminsOnly } from '../../database/settings.ts';
+import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
 import type { Catalog } from './catalog.ts';
 import { identityOf } from './replication-choice.ts';
 

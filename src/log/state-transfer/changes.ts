@@ -10,8 +10,8 @@
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
-import { decodeChange, decodeHead } from '../../database/records.ts';
-import { type Counters, NO_COUNTS } from '../../database/turn.ts';
+import { decodeChange, decodeHead } from '../../database/storage/records.ts';
+import { type Counters, NO_COUNTS } from '../../database/writing/turn.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
 import { after, keyKinds, numberOf, suffixOf } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';

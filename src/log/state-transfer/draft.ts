@@ -10,9 +10,9 @@
  * the next start removes, and chunks, which the next compaction removes.
  */
 
-import { conflictKey, listed } from '../../database/conflict-list.ts';
+import { conflictKey, listed } from '../../database/conflicts/conflict-list.ts';
 import type { Databases } from '../../database/databases.ts';
-import { decodeHead } from '../../database/records.ts';
+import { decodeHead } from '../../database/storage/records.ts';
 import { chunkIndexOf, chunkSetOf, DatabaseKeys, keyKinds, kindOf, textOf } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';

@@ -1,7 +1,7 @@
 /** Puts commands into the group's log on behalf of a request, and turns their fate into an answer to that request. */
 
 import type { AckSettings } from '../../database/model.ts';
-import type { WriteOptions } from '../../database/writes.ts';
+import type { WriteOptions } from '../../database/writing/writes.ts';
 import { failure } from '../../errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';

@@ -13,7 +13,7 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { AckWish, WriteReceipt } from '../../database/writes.ts';
+import type { AckWish, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors.ts';

@@ -8,7 +8,7 @@
  */
 
 import type { AckSettings, ReplicationChoice } from '../../database/model.ts';
-import type { AckWish } from '../../database/writes.ts';
+import type { AckWish } from '../../database/writing/writes.ts';
 import { failure } from '../../errors.ts';
 import type { MemberStatus } from '../group/group.ts';
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import { bodyValue, edit } from '../../database/test-database.ts';
-import type { WriteOptions, WriteReceipt } from '../../database/writes.ts';
+import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';

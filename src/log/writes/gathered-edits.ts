@@ -13,7 +13,7 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { WriteOptions, WriteReceipt } from '../../database/writes.ts';
+import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { Moment } from '../../runtime/moment.ts';
 import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';

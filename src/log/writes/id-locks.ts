@@ -5,7 +5,7 @@
  * other edit is checked against a state that is about to change. Edits of other documents go on beside it.
  */
 
-import { isDesignId } from '../../database/turn.ts';
+import { isDesignId } from '../../database/writing/turn.ts';
 import { assert } from '../../errors.ts';
 
 export class IdLocks {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { applyReplicated } from '../../database/apply.ts';
 import { arrival, openTestDatabases } from '../../database/test-database.ts';
+import { applyReplicated } from '../../database/writing/apply.ts';
 import { digestOf, type Revision } from '../../document/graph/revision.ts';
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import { digest128 } from '../../runtime/digest.ts';

@@ -1,6 +1,6 @@
-import { recordOf } from '../../database/edited-revision.ts';
 import type { DocumentEdit } from '../../database/model.ts';
-import type { Turn } from '../../database/turn.ts';
+import { recordOf } from '../../database/writing/edited-revision.ts';
+import type { Turn } from '../../database/writing/turn.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { type Digest, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';

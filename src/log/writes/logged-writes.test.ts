@@ -4,7 +4,7 @@ import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts'
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
 import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
-import type { WriteReceipt } from '../../database/writes.ts';
+import type { WriteReceipt } from '../../database/writing/writes.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };

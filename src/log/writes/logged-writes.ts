@@ -13,12 +13,8 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { applyEdit, applyReplicated } from '../../database/apply.ts';
-import type { BlobContent } from '../../database/blobs.ts';
 import type { Database } from '../../database/database.ts';
-import { applyLate } from '../../database/late-revision.ts';
 import { applyLocal } from '../../database/local-documents.ts';
-import { purgeInTurn } from '../../database/local-writes.ts';
 import type {
   AckSettings,
   BlobReference,
@@ -28,10 +24,18 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
-import { type Transaction, type TransactionOutcome, tryTransaction } from '../../database/transaction.ts';
-import type { Turn } from '../../database/turn.ts';
-import { whileRoom } from '../../database/turn-cost.ts';
-import type { LocalWrite, WriteOptions, Writes } from '../../database/writes.ts';
+import type { BlobContent } from '../../database/storage/blobs.ts';
+import { applyEdit, applyReplicated } from '../../database/writing/apply.ts';
+import { applyLate } from '../../database/writing/late-revision.ts';
+import { purgeInTurn } from '../../database/writing/local-writes.ts';
+import {
+  type Transaction,
+  type TransactionOutcome,
+  tryTransaction,
+} from '../../database/writing/transaction.ts';
+import type { Turn } from '../../database/writing/turn.ts';
+import { whileRoom } from '../../database/writing/turn-cost.ts';
+import type { LocalWrite, WriteOptions, Writes } from '../../database/writing/writes.ts';
 import { failure, onceBegun, TercetError } from '../../errors.ts';
 import { lockedIds } from '../../replication/transaction.ts';
 import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { applyInBatches, openReplica, type TestReplica } from '../../cluster/test-log.ts';
-import { changeSettingsInTurn } from '../../database/local-writes.ts';
 import { arrival, bodyValue, write } from '../../database/test-database.ts';
+import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
 import { AppliedLog } from '../../log/catalog/applied-log.ts';
 import { encodeCommand } from '../../log/catalog/commands.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';

@@ -10,7 +10,7 @@
 
 import type { Databases, PlacedDatabase } from '../../database/databases.ts';
 import type { Replication } from '../../database/model.ts';
-import type { Counters } from '../../database/turn.ts';
+import type { Counters } from '../../database/writing/turn.ts';
 import { TercetError } from '../../errors.ts';
 import { AppliedLog } from '../../log/catalog/applied-log.ts';
 import type { Catalog } from '../../log/catalog/catalog.ts';

@@ -15,7 +15,7 @@ import type { Topology } from '../../config.ts';
 import { limits } from '../../config.ts';
 import type { RouteWrites } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
-import type { Writes } from '../../database/writes.ts';
+import type { Writes } from '../../database/writing/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { regionGroup } from '../../log/group/kinds.ts';
 import { nodeIdOf } from '../../log/group/node-id.ts';

@@ -12,7 +12,7 @@ import {
   readRevision,
   writeRevision,
 } from '../../cluster/revision-bytes.ts';
-import type { WholeRevision } from '../../database/whole-documents.ts';
+import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import type { Position } from '../../replication/position.ts';

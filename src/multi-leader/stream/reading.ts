@@ -2,8 +2,8 @@
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, OpenRevision } from '../../database/model.ts';
-import type { OpenOptions } from '../../database/reads.ts';
-import { type WholeRevision, wholeRevision } from '../../database/whole-documents.ts';
+import type { OpenOptions } from '../../database/reading/reads.ts';
+import { type WholeRevision, wholeRevision } from '../../database/reading/whole-documents.ts';
 import { generationOf } from '../../document/graph/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { assert, TercetError } from '../../errors.ts';

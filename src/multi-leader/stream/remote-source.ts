@@ -1,7 +1,7 @@
 /** The source of a stream as its reader sees it: asks another node the questions of codec.ts. */
 
 import type { BlobReference } from '../../database/model.ts';
-import type { WholeRevision } from '../../database/whole-documents.ts';
+import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { messages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { Room } from '../../runtime/room.ts';

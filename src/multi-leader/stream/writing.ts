@@ -5,7 +5,7 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import type { WholeRevision } from '../../database/whole-documents.ts';
+import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { isNestedDeeper } from '../../document/json/nesting.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';

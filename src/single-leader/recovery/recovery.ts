@@ -4,7 +4,7 @@
  * With `async` a write is acknowledged once it is on the leader's disk. If that leader fails before another node has the write,
  * the others go on without it. When the old leader returns, the end of its log has to go. The old leader sends the revisions in
  * it to the present one, which logs them. If no client has changed a document meanwhile, it simply has its write again. Otherwise
- * the current revision stays, and the late one becomes a closed branch (database/late-revision.ts).
+ * the current revision stays, and the late one becomes a closed branch (database/writing/late-revision.ts).
  *
  *     entries of an epoch ─► writes that clients may count on ─► batches, each of one database   this file
  *     a batch ─► the leader, with the contents it lacks; some writes stay on this node           bringing-back.ts

@@ -1,0 +1,54 @@
+/**
+ * Bounds the size to which users can make a document grow. Every write reads and stores the whole graph of its document and
+ * the list of its attachments in one step, on every replica. A much larger document would hold up all other work there.
+ *
+ * Only the node that takes a write from a client judges it. Copies between nodes have no author and are never refused.
+ */
+
+import { limits } from '../../config.ts';
+import { stem } from '../../document/graph/graph-trimming.ts';
+import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { failure, type TercetError } from '../../errors.ts';
+import type { DocumentEdit, JudgedWrite } from '../model.ts';
+import type { Head } from '../storage/records.ts';
+
+/** A document that is too large already can still be changed in ways that do not make it larger. */
+export function refusalOfGraph(
+  { author }: JudgedWrite,
+  head: Head | undefined,
+  grown: RevisionGraph,
+  { revisionsLimit }: { readonly revisionsLimit: number },
+): TercetError | undefined {
+  if (author?.isAdmin !== false || sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
+  const allowed = Math.max(limits.documentRevisionsMax, head === undefined ? 0 : sizeOf(head.graph));
+  return sizeOf(stem(grown, revisionsLimit)) > allowed ? tooManyRevisions() : undefined;
+}
+
+export function refusalOfAttachments(
+  { attachments, author }: Pick<DocumentEdit, 'attachments' | 'author'>,
+  head: Head | undefined,
+): TercetError | undefined {
+  const allowed = Math.max(limits.documentAttachmentsMax, head?.attachments.length ?? 0);
+  return author?.isAdmin === false && attachments.length > allowed ? tooManyAttachments() : undefined;
+}
+
+// Both refusals are `forbidden`, because replicators then skip the document and go on with the others.
+
+export function tooManyRevisions(): TercetError {
+  const reason =
+    `Only a server admin can give a document more than ${limits.documentRevisionsMax} revisions (documentRevisionsMax). ` +
+    'Lower _revs_limit, or purge branches.';
+  return failure('forbidden', reason, { limit: 'documentRevisionsMax' });
+}
+
+export function tooManyAttachments(): TercetError {
+  const reason = `Only a server admin can give a document more than ${limits.documentAttachmentsMax} attachments (documentAttachmentsMax).`;
+  return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
+}
+
+/** Each further parent of a merge counts like a revision, because clients see a tombstone for it. */
+function sizeOf({ nodes }: RevisionGraph): number {
+  let size = 0;
+  for (const { parents } of nodes) size += Math.max(1, parents.length);
+  return size;
+}

@@ -1,0 +1,166 @@
+import { describe, expect, it } from 'vitest';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import type { Author, DocumentEdit, EditOutcome } from '../model.ts';
+import {
+  arrival,
+  bodyValue,
+  edit,
+  judgeAtOnce,
+  openTestDatabases,
+  revisionOf,
+  write,
+} from '../test-database.ts';
+import type { Judge } from './validation.ts';
+
+const kim: Author = { name: 'kim', roles: ['clerk'], isAdmin: false };
+const limited = `function (doc, old, user, security) { if (doc.n > 9) throw 'above 9'; }`;
+const shown = `function () { throw JSON.stringify([...arguments]); }`;
+
+function by(author: Author, written: DocumentEdit): DocumentEdit {
+  return { ...written, author };
+}
+
+function reasonsOf(outcomes: readonly EditOutcome[]): readonly (string | undefined)[] {
+  return outcomes.map((outcome) => (outcome.kind === 'failed' ? outcome.error.reason : undefined));
+}
+
+/** A judge that waits, and tells when it was asked. */
+function slowJudge() {
+  const asked: (() => void)[] = [];
+  let tell = (): void => undefined;
+  const judge: Judge = async (functions, texts, database) => {
+    await new Promise<void>((answer) => {
+      asked.push(answer);
+      tell();
+    });
+    return judgeAtOnce(functions, texts, database);
+  };
+  const nextAsked = async (): Promise<() => void> => {
+    if (asked.length === 0) await new Promise<void>((resolve) => (tell = resolve));
+    return asked.shift()!;
+  };
+  return { judge, nextAsked };
+}
+
+async function open(judge?: Judge): Promise<Database> {
+  return (await openTestDatabases(createMemoryStore(), undefined, undefined, 'n1', judge)).create('test');
+}
+
+describe('A function that decides on writes', () => {
+  it('refuses single documents of a request', async () => {
+    const database = await open();
+    await write(database, '_design/v', { validate_doc_update: limited });
+    const outcomes = await database.edit([
+      by(kim, edit('a', { n: 1 })),
+      by(kim, edit('b', { n: 10 })),
+      by(kim, edit('c', { n: 2 })),
+    ]);
+    expect(reasonsOf(outcomes)).toEqual([undefined, 'above 9', undefined]);
+    expect(database.read('b').kind).toBe('missing');
+  });
+
+  it('gets the document as it would be, the one that it replaces, who writes, and who may', async () => {
+    const database = await open();
+    const first = await write(database, 'a', { n: 1 });
+    await write(database, '_design/v', { validate_doc_update: shown });
+    const security = database.security();
+    const user = { db: 'test', name: 'kim', roles: ['clerk'] };
+    const [told] = reasonsOf(await database.edit([by(kim, edit('b', { n: 1 }))]));
+    expect(JSON.parse(told!)).toEqual([{ _id: 'b', n: 1 }, null, user, security]);
+    const deletion = by({ name: undefined, roles: [], isAdmin: true }, edit('a', {}, first, true));
+    const [toldOfDeletion] = reasonsOf(await database.edit([deletion]));
+    const names = { _id: 'a', _rev: first, _revisions: { start: 1, ids: [first.slice(2)] } };
+    expect(JSON.parse(toldOfDeletion!)).toEqual([
+      { ...names, _deleted: true },
+      { ...names, n: 1 },
+      { db: 'test', name: null, roles: ['_admin'] },
+      security,
+    ]);
+  });
+
+  it('judges a revision from elsewhere against its newest ancestor, and one that is known not at all', async () => {
+    const database = await open();
+    await database.insert([arrival('a', 1, ['1'.repeat(32)])]);
+    await write(database, '_design/v', { validate_doc_update: shown });
+    const known = { ...arrival('a', 1, ['1'.repeat(32)]), author: kim };
+    const next = {
+      ...arrival(
+        'a',
+        3,
+        ['3', '2', '1'].map((digit) => digit.repeat(32)),
+      ),
+      author: kim,
+    };
+    const outcomes = await database.insert([known, next]);
+    expect(outcomes).toHaveLength(1);
+    const [proposed, former] = JSON.parse(reasonsOf(outcomes)[0]!);
+    expect([proposed._rev, former._rev]).toEqual([next.revision, known.revision]);
+  });
+
+  it('is not asked about what the node itself writes, or about design documents', async () => {
+    const database = await open();
+    await write(database, '_design/v', { validate_doc_update: `function () { throw 'never'; }` });
+    await write(database, 'a', {});
+    await database.insert([arrival('b', 1, ['1'.repeat(32)])]);
+    const outcomes = await database.edit([by(kim, edit('_design/w', {})), by(kim, edit('c', {}))]);
+    expect(reasonsOf(outcomes)).toEqual([undefined, 'never']);
+  });
+
+  it('does not count for the documents that come with it', async () => {
+    const database = await open();
+    const outcomes = await database.edit([
+      by(kim, edit('_design/v', { validate_doc_update: limited })),
+      by(kim, edit('a', { n: 10 })),
+    ]);
+    expect(reasonsOf(outcomes)).toEqual([undefined, undefined]);
+    expect(reasonsOf(await database.edit([by(kim, edit('b', { n: 10 }))]))).toEqual(['above 9']);
+  });
+
+  it('is in force after a restart, and no more once its document is deleted', async () => {
+    const store = createMemoryStore();
+    const first = await (await openTestDatabases(store)).create('test');
+    const design = await write(first, '_design/v', { validate_doc_update: limited });
+    const again = (await openTestDatabases(store)).get('test');
+    expect(reasonsOf(await again.edit([by(kim, edit('a', { n: 10 }))]))).toEqual(['above 9']);
+    revisionOf((await again.edit([edit('_design/v', {}, design, true)]))[0]);
+    expect(reasonsOf(await again.edit([by(kim, edit('a', { n: 10 }))]))).toEqual([undefined]);
+  });
+});
+
+describe('Nothing gets past the functions in force', () => {
+  it('when a design document is written while a write is judged', async () => {
+    const { judge, nextAsked } = slowJudge();
+    const database = await open(judge);
+    const design = await write(database, '_design/v', { validate_doc_update: 'function () {}' });
+    const writing = database.edit([by(kim, edit('a', { n: 10 }))]);
+    const letPass = await nextAsked();
+    await write(database, '_design/v', { validate_doc_update: limited }, design);
+    letPass();
+    (await nextAsked())();
+    expect(reasonsOf(await writing)).toEqual(['above 9']);
+  });
+
+  it('when the first design document goes to the disk together with a write', async () => {
+    const database = await open();
+    const [, outcomes] = await Promise.all([
+      write(database, '_design/v', { validate_doc_update: limited }),
+      database.edit([by(kim, edit('a', { n: 10 }))]),
+    ]);
+    expect(reasonsOf(outcomes)).toEqual(['above 9']);
+  });
+
+  it('when two writes of a document are judged at the same time', async () => {
+    const { judge, nextAsked } = slowJudge();
+    const database = await open(judge);
+    const base = await write(database, 'a', { n: 8 });
+    const onlyUp = `function (doc, old) { if (old && doc.n < old.n) throw 'down'; }`;
+    await write(database, '_design/v', { validate_doc_update: onlyUp });
+    const writes = [20, 9].map((n) => database.edit([by(kim, edit('a', { n }, base))]));
+    const answers = [await nextAsked(), await nextAsked()];
+    for (const answer of answers) answer();
+    const [first, second] = reasonsOf((await Promise.all(writes)).flat());
+    expect([first, second]).toEqual([undefined, 'Document update conflict.']);
+    expect(bodyValue(database, 'a')).toEqual({ n: 20 });
+  });
+});

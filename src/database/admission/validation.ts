@@ -1,0 +1,296 @@
+/**
+ * Checks that every write passes the functions of design documents that decide on writes (`validate_doc_update`).
+ *
+ *     write ──► current functions judge it ──► its turn: are these functions still current? ──► written
+ *                  ▲                                                      │ no
+ *                  └──────────────────────────────────────────────────────┘
+ *
+ * Functions run in a thread of their own. They take time, and other writes go on meanwhile, because nothing is locked.
+ * So a write carries the functions that passed it to the place where it becomes a revision: the turn of a replica that
+ * takes writes, or the check of a leader.
+ *
+ * 1. A client's write becomes a revision only when all functions in force at that moment have passed it. A function is
+ *    in force once its design document is committed on this node. A leader lets writes wait while a design document is
+ *    being committed. So after a node has acknowledged a design document, the node judges every later write by it.
+ * 2. Functions judge the step from one revision to the next. An edit names the revision that it replaces, and is a
+ *    conflict when another edit came first. So no edit replaces a state that its functions did not see.
+ * 3. A revision is judged once, where it enters the system. The log, other replicas and recovery bring it without an
+ *    author, and it is not judged again.
+ *
+ * Replicas of multi-leader and leaderless databases judge by the design documents that they know. A design document that
+ * was written on another node a moment ago may be missing.
+ */
+
+import { type RenderOptions, renderDocument } from '../../document/document.ts';
+import { failure, onceBegun, type TercetError } from '../../errors.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import type {
+  Author,
+  DesignText,
+  DocumentRevision,
+  EditOutcome,
+  JudgedWrite,
+  SecurityObject,
+  ValidationFunctions,
+} from '../model.ts';
+import { allDocuments } from '../reading/all-documents.ts';
+import { type ReadContext, readDocument } from '../reading/reads.ts';
+import { isDesignId, type Turn } from '../writing/turn.ts';
+import { isUnjudged } from '../writing/unjudged.ts';
+import type { Proposal } from './proposals.ts';
+
+/** The greatest number of writes that functions judge in one call. */
+const proposalsAtOnce = 200;
+const textAtOnce = 1_000_000;
+const recentDesignsMax = 16;
+const recentDesigns: DesignText[] = [];
+
+/** The form in which functions see stored documents. */
+export const shownToFunctions: RenderOptions = { revisionsMax: 20 };
+
+/**
+ * Asks functions about writes. Each text is a JSON array of a function's arguments. The answers are in the order of the
+ * texts: the error for a refused write, undefined for one that passed.
+ */
+export type Judge = (
+  functions: ValidationFunctions,
+  texts: readonly string[],
+  database: string,
+) => Promise<readonly (TercetError | undefined)[]>;
+
+export interface ValidationContext extends ReadContext {
+  readonly name: string;
+  readonly judge?: Judge | undefined;
+}
+
+export interface ValidationHost {
+  readonly preview: <Result>(work: (turn: Turn) => Result) => Result;
+  readonly security: () => SecurityObject;
+}
+
+interface AnyWrite extends JudgedWrite {
+  readonly id: string;
+}
+
+export interface JudgedWay<Write> {
+  readonly propose: (turn: Turn, write: Write) => Proposal | undefined;
+  readonly write: (writes: readonly Write[]) => Promise<EditOutcome[]>;
+  /** See Writes.settled. */
+  readonly settled: (ids: readonly string[]) => Promise<void> | undefined;
+}
+
+interface Placed<Write> {
+  readonly write: Write;
+  readonly place: number;
+}
+
+export class Validation {
+  readonly #context: ValidationContext;
+  readonly #host: ValidationHost;
+  readonly #designs = new Map<string, DesignText>();
+  #functions: ValidationFunctions | undefined;
+
+  constructor(context: ValidationContext, host: ValidationHost, designs: readonly DesignText[]) {
+    this.#context = context;
+    this.#host = host;
+    for (const design of designs) this.#designs.set(design.id, design);
+    this.#renew();
+  }
+
+  /** The functions in force, in the order of their design documents. Undefined when there are none. */
+  get functions(): ValidationFunctions | undefined {
+    return this.#functions;
+  }
+
+  /** Updates the functions after a commit that changed design documents. */
+  designsChanged(ids: readonly string[]): void {
+    if (ids.length === 0) return;
+    for (const id of ids) {
+      const design = designNow(this.#context, id);
+      if (design === undefined) this.#designs.delete(id);
+      else this.#designs.set(id, design);
+    }
+    this.#renew();
+  }
+
+  #renew(): void {
+    const designs = [...this.#designs.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    this.#functions = designs.length === 0 ? undefined : designs;
+  }
+
+  /** Returns outcomes in the order of the writes. */
+  async write<Write extends AnyWrite>(
+    writes: readonly Write[],
+    way: JudgedWay<Write>,
+  ): Promise<EditOutcome[]> {
+    const outcomes: EditOutcome[] = new Array(writes.length);
+    const placed = writes.map((write, place) => ({ write, place }));
+    // As in CouchDB, the functions that were in force when the request came judge its documents. Design documents in the
+    // same request do not count yet, so they are written last.
+    const [designs, others] = [placed.filter(isOfDesign), placed.filter((one) => !isOfDesign(one))];
+    let isBegun = false;
+    try {
+      for (let left of [others, designs]) {
+        // One round is enough, unless a design document changes in between.
+        for (let isAgain = false; left.length > 0; isAgain = true) {
+          // Only functions need to know what a write replaces, so without them it does not wait for earlier writes.
+          if (isAgain || this.#functions !== undefined) await way.settled(left.map(({ write }) => write.id));
+          const judged = await this.#judge(left, way, outcomes);
+          const written = judged.length === 0 ? [] : await way.write(judged.map(({ write }) => write));
+          isBegun ||= written.some(({ kind }) => kind === 'written');
+          for (const [at, { place }] of judged.entries()) outcomes[place] = written[at]!;
+          left = left.filter(({ place }) => isUnjudged(outcomes[place]!));
+        }
+      }
+    } catch (cause) {
+      throw isBegun ? onceBegun(cause) : cause;
+    }
+    return outcomes;
+  }
+
+  /** The error for a write that would be refused now. Nothing is written. */
+  async refusalOf<Write extends AnyWrite>(
+    write: Write,
+    propose: JudgedWay<Write>['propose'],
+  ): Promise<TercetError | undefined> {
+    return (await this.judgeAll([write], propose)).refusal;
+  }
+
+  /** Returns all writes in their order, those that pass with the functions that passed them, and the first refusal. */
+  async judgeAll<Write extends AnyWrite>(
+    writes: readonly Write[],
+    propose: JudgedWay<Write>['propose'],
+  ): Promise<{ readonly judged: readonly Write[]; readonly refusal: TercetError | undefined }> {
+    const outcomes: EditOutcome[] = [];
+    const judged = [...writes];
+    const placed = writes.map((write, place) => ({ write, place }));
+    for (const { place, write } of await this.#judge(placed, { propose }, outcomes)) judged[place] = write;
+    return { judged, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
+  }
+
+  /**
+   * Returns the writes that pass, each with the functions that passed it. Records an error as the outcome of each other
+   * write.
+   */
+  async #judge<Write extends AnyWrite>(
+    writes: readonly Placed<Write>[],
+    { propose }: Pick<JudgedWay<Write>, 'propose'>,
+    outcomes: EditOutcome[],
+  ): Promise<Placed<Write>[]> {
+    const functions = this.#functions;
+    if (functions === undefined) return [...writes];
+    const passed: Placed<Write>[] = [];
+    let next = 0;
+    while (next < writes.length) {
+      const texts: string[] = [];
+      const asked: Placed<Write>[] = [];
+      let length = 0;
+      this.#host.preview((turn) => {
+        for (; next < writes.length && texts.length < proposalsAtOnce && length < textAtOnce; next++) {
+          const one = writes[next]!;
+          const { author } = one.write;
+          const proposal = author === undefined || isOfDesign(one) ? undefined : propose(turn, one.write);
+          if (author === undefined || proposal === undefined) {
+            // No function has passed this write. If it is written after all, it is judged then.
+            passed.push(one);
+            continue;
+          }
+          const text = this.#argumentsOf(proposal, author);
+          length += text.length;
+          texts.push(text);
+          asked.push(one);
+        }
+      });
+      const refusals = texts.length === 0 ? [] : await this.#ask(functions, texts);
+      for (const [at, one] of asked.entries()) {
+        const error = refusals[at];
+        if (error !== undefined) outcomes[one.place] = { kind: 'failed', id: one.write.id, error };
+        else passed.push({ ...one, write: { ...one.write, passed: functions } });
+      }
+    }
+    return passed;
+  }
+
+  #ask(
+    functions: ValidationFunctions,
+    texts: readonly string[],
+  ): Promise<readonly (TercetError | undefined)[]> {
+    const lost = functions.find(({ text }) => text === undefined);
+    if (lost !== undefined) throw lostDesign(lost.id);
+    const { judge } = this.#context;
+    if (judge === undefined)
+      throw failure('not_implemented', 'Functions of design documents do not run here.');
+    return judge(functions, texts, this.#context.name);
+  }
+
+  #argumentsOf({ document, former }: Proposal, author: Author): string {
+    const proposed = textOf(renderDocument(document));
+    const replaced = former === undefined ? 'null' : textOf(renderDocument(former, shownToFunctions));
+    return `[${proposed},${replaced},${JSON.stringify(userContext(this.#context.name, author))},${JSON.stringify(this.#host.security())}]`;
+  }
+}
+
+/** The argument `userCtx` of functions. */
+export function userContext(database: string, author: Author): object {
+  return { db: database, name: author.name ?? null, roles: shownRoles(author) };
+}
+
+/** Every admin has the role `_admin`, as in CouchDB. */
+export function shownRoles({ isAdmin, roles }: Author): readonly string[] {
+  return isAdmin && !roles.includes('_admin') ? ['_admin', ...roles] : roles;
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
+}
+
+function isOfDesign({ write }: Placed<AnyWrite>): boolean {
+  return isDesignId(write.id);
+}
+
+function lostDesign(id: string): TercetError {
+  return failure(
+    'damaged_data',
+    `The disk damaged the design document ${JSON.stringify(id)}, which may have a function that decides on writes.`,
+  );
+}
+
+/** Reads the design documents that may decide on writes: those with a function for it, and those that the disk lost. */
+export async function readDesigns(context: ReadContext): Promise<readonly DesignText[]> {
+  const designs: DesignText[] = [];
+  const query = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false };
+  for await (const rows of allDocuments(context, { ...query, includeDocuments: true, showsLost: true })) {
+    for (const { document, id } of rows) {
+      const design = designOf(context, id, document);
+      if (design !== undefined) designs.push(design);
+    }
+  }
+  return designs;
+}
+
+function designNow(context: ReadContext, id: string): DesignText | undefined {
+  const outcome = unlessLost(() => readDocument(context, id, {}));
+  if (outcome === undefined) return designOf(context, id, undefined);
+  return outcome.kind === 'found' ? designOf(context, id, outcome.document) : undefined;
+}
+
+function designOf(
+  { digest }: ReadContext,
+  id: string,
+  document: DocumentRevision | undefined,
+): DesignText | undefined {
+  if (document === undefined) return { id, digest: '', text: undefined };
+  const bytes = Buffer.from(renderDocument(document));
+  // Most design documents have no such function, and searching the text is faster than parsing it.
+  if (!bytes.includes('"validate_doc_update"')) return undefined;
+  const text = bytes.toString();
+  const { validate_doc_update: source } = JSON.parse(text) as { readonly validate_doc_update?: unknown };
+  return source === undefined ? undefined : shared({ id, digest: digest(bytes), text });
+}
+
+/** An app puts the same design document into the database of each person. These databases share its text in memory. */
+function shared(design: DesignText): DesignText {
+  const known = recentDesigns.find(({ digest, text }) => digest === design.digest && text === design.text);
+  if (known === undefined && recentDesigns.push(design) > recentDesignsMax) recentDesigns.shift();
+  return known ?? design;
+}

@@ -1,0 +1,273 @@
+import { setImmediate } from 'node:timers/promises';
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import type { Revision } from '../../document/graph/revision.ts';
+import { textRule } from '../../document/text/text-rule.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import type { ConflictResolver } from '../settings.ts';
+import { arrival, bodyValue, edit, openTestDatabases } from '../test-database.ts';
+
+async function openNode(name: string, resolver: ConflictResolver): Promise<Database> {
+  const database = await (await openTestDatabases(undefined, undefined, undefined, name)).create('notes');
+  await database.setResolver(resolver);
+  return database;
+}
+
+const origin = { start: 1, ids: ['00'.repeat(16)] };
+const root = arrival('plan', 1, origin.ids, { a: 0, b: 0, c: 0 });
+
+/** All leaves of the document, as nodes copy them. With `isTree`, as a client brings them that knows only trees. */
+function leavesOf(database: Database, isTree = false): ReplicatedRevision[] {
+  return database.readOpenRevisions('plan', 'all', { path: true }).flatMap((leaf) => {
+    if (leaf.kind === 'missing') return [];
+    const { body, deleted, id, parents, path, revision, stamp } = leaf.document;
+    const known = { id, revision, path: path!, deleted, body, attachments: [] };
+    return [isTree ? { ...known, from: { user: undefined } } : { ...known, parents, stamp }];
+  });
+}
+
+function sidesOf(database: Database): readonly string[] {
+  const { conflicts = [], revision } = database.read('plan', { conflicts: true }) as never;
+  return [revision, ...conflicts];
+}
+
+function shownBy(database: Database): object {
+  const found = database.read('plan', { conflicts: true });
+  if (found.kind !== 'found') return found;
+  const { conflicts, revision } = found.document;
+  return { revision, conflicts, body: bodyValue(database, 'plan') };
+}
+
+/** The leaves that the node lacks. A replicator asks for these first. */
+function missingOf(node: Database, leaves: readonly ReplicatedRevision[]): readonly ReplicatedRevision[] {
+  const wanted = new Map([['plan', leaves.map(({ revision }) => revision)]]);
+  const missing = node.revisionsDifference(wanted).get('plan')?.missing ?? [];
+  return leaves.filter(({ revision }) => missing.includes(revision));
+}
+
+/** The copies between nodes in one round. All leaves of the round are read before any is written. */
+type Round = readonly { readonly from: number; readonly to: number; readonly isTree: boolean }[];
+
+async function exchange(nodes: readonly Database[], round: Round): Promise<void> {
+  const told = round.map(({ from, isTree, to }) => ({ to, leaves: leavesOf(nodes[from]!, isTree) }));
+  await Promise.all(told.map(({ leaves, to }) => nodes[to]!.insert(missingOf(nodes[to]!, leaves))));
+  await Promise.all(nodes.map((node) => node.conflictsSettled()));
+}
+
+const ring: Round = [0, 1, 2].map((from) => ({ from, to: (from + 1) % 3, isTree: false }));
+
+/** Repeats the round until no node gets a new revision. Returns the number of rounds. */
+async function roundsUntilQuiet(nodes: readonly Database[], round: Round): Promise<number> {
+  for (let rounds = 0; rounds < 30; rounds += 1) {
+    const before = nodes.map(({ place }) => place).join();
+    await exchange(nodes, round);
+    if (nodes.map(({ place }) => place).join() === before) return rounds;
+  }
+  throw new Error('the nodes go on merging');
+}
+
+const names = ['n1', 'n2', 'n3'];
+
+describe.each(['last-write-wins', 'merge', 'text'] as const)(
+  'nodes that settle by %s at the same moment',
+  (resolver) => {
+    const change = fc.record({
+      node: fc.nat(2),
+      field: fc.constantFrom('a', 'b', 'c', 'd'),
+      value: fc.nat(2),
+      isDeletion: fc.boolean(),
+    });
+    const link = fc.record({ from: fc.nat(2), to: fc.nat(2), isTree: fc.boolean() });
+
+    it('come to the same document, and to rest, whatever they hear in whichever order', async () => {
+      const story = fc.array(fc.oneof(change, fc.array(link, { maxLength: 3 })), { maxLength: 12 });
+      await fc.assert(
+        fc.asyncProperty(story, async (steps) => {
+          const nodes = await Promise.all(names.map((name) => openNode(name, resolver)));
+          for (const node of nodes) await node.insert([root]);
+          for (const step of steps) {
+            if (Array.isArray(step)) await exchange(nodes, step);
+            else {
+              const node = nodes[step.node]!;
+              const found = node.read('plan');
+              if (found.kind !== 'found') continue;
+              const body = { ...(bodyValue(node, 'plan') as object), [step.field]: step.value };
+              await node.edit([
+                edit('plan', body, found.document.revision, step.isDeletion && step.value === 0),
+              ]);
+            }
+          }
+          await roundsUntilQuiet(nodes, ring);
+          expect(shownBy(nodes[1]!)).toEqual(shownBy(nodes[0]!));
+          expect(shownBy(nodes[2]!)).toEqual(shownBy(nodes[0]!));
+          if (resolver === 'last-write-wins') expect(nodes[0]!.openConflicts()).toBe(0);
+        }),
+        { numRuns: 60 },
+      );
+    });
+
+    it('make no merges for ever where each hears of one neighbour only', async () => {
+      const nodes = await Promise.all(names.map((name) => openNode(name, resolver)));
+      for (const [at, node] of nodes.entries()) {
+        await node.insert([root]);
+        await node.edit([edit('plan', { a: 0, b: 0, c: 0, [names[at]!]: at }, root.revision)]);
+      }
+      expect(await roundsUntilQuiet(nodes, ring)).toBeLessThan(8);
+      expect(nodes.map((node) => sidesOf(node).length)).toEqual([1, 1, 1]);
+      const merged = { a: 0, b: 0, c: 0, n1: 0, n2: 1, n3: 2 };
+      const expected = resolver === 'last-write-wins' ? { n3: 2 } : merged;
+      expect(bodyValue(nodes[0]!, 'plan')).toMatchObject(expected);
+    });
+  },
+);
+
+describe('nodes that settle texts', () => {
+  const place = fc.constantFrom('first', 'last');
+  const story = fc.array(
+    fc.oneof(
+      fc.record({ node: fc.nat(2), place }),
+      fc.array(fc.record({ from: fc.nat(2), to: fc.nat(2), isTree: fc.constant(false) }), { maxLength: 3 }),
+    ),
+    { maxLength: 10 },
+  );
+
+  it('rest after a slow merge, and then merge together the sides that came meanwhile', async () => {
+    const node = await openNode('n1', 'text');
+    const { mergedText } = textRule;
+    let nowMs = performance.now();
+    vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    const merging = vi.spyOn(textRule, 'mergedText').mockImplementation((...given) => {
+      nowMs += 25;
+      return mergedText(...given);
+    });
+    await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
+    const lines = Array.from({ length: 10 }, (_, at) => `line${at}`);
+    for (const [at, line] of lines.entries()) {
+      await node.insert([arrival('plan', 2, [`a${at}`, ...origin.ids], { text: `begun\n${line}` })]);
+      for (const _ of lines) await setImmediate();
+    }
+    await node.conflictsSettled();
+    const { text } = bodyValue(node, 'plan') as { readonly text: string };
+    expect(text.split('\n').toSorted()).toEqual(['begun', ...lines]);
+    expect(merging.mock.calls.length).toBeLessThan(lines.length - 1);
+  });
+
+  it('keep each word that anybody wrote, once, whatever they hear in whichever order', async () => {
+    // Merges that take no time need no rest.
+    vi.spyOn(performance, 'now').mockReturnValue(0);
+    await fc.assert(
+      fc.asyncProperty(story, async (steps) => {
+        const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
+        for (const node of nodes) await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
+        for (const node of nodes) await node.edit([edit('plan', { text: 'begun alike' }, root.revision)]);
+        const words = ['begun', 'alike'];
+        for (const [at, step] of steps.entries()) {
+          if (Array.isArray(step)) {
+            await exchange(nodes, step);
+            continue;
+          }
+          const node = nodes[step.node]!;
+          const { revision } = (node.read('plan') as { readonly document: { readonly revision: Revision } })
+            .document;
+          const body = bodyValue(node, 'plan') as { readonly text: string };
+          words.push(`w${at}`);
+          const text = step.place === 'first' ? `w${at} ${body.text}` : `${body.text} w${at}`;
+          await node.edit([edit('plan', { ...body, text }, revision)]);
+        }
+        await roundsUntilQuiet(nodes, ring);
+        for (const node of nodes) {
+          expect(shownBy(node)).toEqual(shownBy(nodes[0]!));
+          expect(node.openConflicts()).toBe(0);
+          const { text } = bodyValue(node, 'plan') as { readonly text: string };
+          expect(text.split(' ').toSorted()).toEqual(words.toSorted());
+        }
+      }),
+      { numRuns: 100 },
+    );
+  }, 60_000);
+});
+
+describe('two people who make the same change of a text apart', () => {
+  type Way = 'node' | 'device';
+  const ways = (['node', 'device'] as const).flatMap((ann) =>
+    (['node', 'device'] as const).map((ben) => [ann, ben] as const),
+  );
+
+  async function write(node: Database, way: Way, text: unknown, mark: string): Promise<void> {
+    const [{ path, revision }] = leavesOf(node) as [ReplicatedRevision];
+    const body = { ...(bodyValue(node, 'plan') as object), text };
+    if (way === 'node') await node.edit([edit('plan', body, revision)]);
+    else await node.insert([arrival('plan', path.start + 1, [mark.repeat(32), ...path.ids], body)]);
+  }
+
+  describe.each(ways)('on a %s and on a %s', (annsWay, bensWay) => {
+    it.each([
+      ['milk', ['milk, eggs'], 'milk, eggs', 'milk, eggs'],
+      ['milk', ['milk, eggs', 'milk'], 'milk, eggs', 'milk, eggs'],
+      ['milk', ['milk, eggs', 'tea, milk, eggs'], 'milk, eggs', 'tea, milk, eggs'],
+      ['[ ] milk', ['[x] milk'], '[x] milk', '[x] milk'],
+      ['[ ] milk', ['[x] milk', '[ ] milk'], '[x] milk', '[x] milk'],
+      [{ en: 'a' }, [{ en: 'b', ko: 'c' }], { en: 'b' }, { en: 'b', ko: 'c' }],
+    ])('have it once: %j became %j and %j', async (before, anns, bens, merged) => {
+      const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
+      for (const node of nodes) await node.edit([edit('plan', { text: before })]);
+      for (const text of anns) await write(nodes[0]!, annsWay, text, 'a');
+      await write(nodes[1]!, bensWay, bens, 'b');
+      await roundsUntilQuiet(nodes, ring);
+      for (const node of nodes) expect(shownBy(node)).toMatchObject({ body: { text: merged } });
+      expect(nodes.map((node) => node.openConflicts())).toEqual([0, 0, 0]);
+    });
+  });
+});
+
+describe('a rule that is chosen later', () => {
+  it('settles what is there, and another rule what the first one could not', async () => {
+    const database = await openNode('n1', 'keep');
+    await database.insert([root]);
+    const clash = [1, 2].map((a) =>
+      arrival('plan', 2, [`${a}`.repeat(32), ...origin.ids], { a, b: 0, c: 0 }),
+    );
+    await database.insert(clash);
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(1);
+    await database.setResolver('merge');
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(1);
+    await database.setResolver('last-write-wins');
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(0);
+  });
+
+  it('merges nothing that functions of design documents would have to judge', async () => {
+    const database = await openNode('n1', 'merge');
+    await database.edit([edit('_design/rules', { validate_doc_update: 'function () {}' })]);
+    const sides = ['b', 'c'].map((field, n) =>
+      arrival('plan', 2, [`${n + 1}`.repeat(32), ...origin.ids], { a: 0, b: 0, c: 0, [field]: 1 }),
+    );
+    await database.insert([root, ...sides]);
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(1);
+    await database.setResolver('last-write-wins');
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(0);
+  });
+
+  it('settles ten thousand sides of one document, some at a time', async () => {
+    const database = await openNode('n1', 'keep');
+    await database.insert([root]);
+    const tips = Array.from({ length: 10_000 }, (_, n) =>
+      arrival('plan', 2, [n.toString(16).padStart(32, '0'), ...origin.ids], { n }),
+    );
+    await database.insert(tips);
+    expect((await database.conflicts({ limit: 1 })).rows[0]?.count).toBe(10_000);
+    await database.setResolver('last-write-wins');
+    await database.conflictsSettled();
+    expect(database.openConflicts()).toBe(0);
+    expect(bodyValue(database, 'plan')).toEqual({ n: 9_999 });
+    // None of the ended leaves comes back.
+    const { place } = database;
+    await database.insert(tips.slice(0, 10));
+    expect(database.place).toBe(place);
+  });
+});

@@ -1,0 +1,329 @@
+/**
+ * Settles the conflicts of a multi-leader database by its rule, in the background. It handles new conflicts, and
+ * existing ones after somebody chooses a rule.
+ *
+ * Every leader does this by itself, without asking others. document/merge/resolve.ts explains why all nodes reach the same
+ * result, and why that ends. The sides of a document with thousands of them are settled in parts. A conflict that the
+ * rule cannot settle stays until the document changes.
+ *
+ * A tiny merge is made within its turn. A larger one leaves the turn for a thread (merge-queue.ts), and a later turn stores the
+ * result if the sides are still the same.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { generationMax, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { addRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import { derivedTombstone } from '../../document/graph/tree-projection.ts';
+import type { ResolvableLeaf, ResolverRule, Settlement } from '../../document/merge/resolve.ts';
+import { settleLeaves } from '../../document/merge/resolve.ts';
+import { choicesOfSides } from '../../document/text/text-ancestry.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { after, type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';
+import type { Store } from '../../store/store.ts';
+import { type DatabaseSettings, resolverIn } from '../settings.ts';
+import { decodeChange, type Head } from '../storage/records.ts';
+import type { ApplySettings } from '../writing/apply.ts';
+import { recordOf } from '../writing/edited-revision.ts';
+import { settle } from '../writing/placing.ts';
+import type { Turn } from '../writing/turn.ts';
+import { beyondBudget, inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';
+import { gatherSides, type Sides, settleSides } from './merge-sides.ts';
+import { resolvableLeaf } from './siblings.ts';
+
+/** The greatest number of sides of one document that are settled together, and the approximate limit of their bytes. */
+const sidesTogether = 500;
+const bytesTogether = 16_000_000;
+/**
+ * While people type, nodes merge different sides of a text, and then each other's merges. A node that falls behind makes ever more
+ * of them, and each one lengthens the state. So a node rests after a round, for a multiple of the time that its merges took. The
+ * devices of the people merge meanwhile.
+ */
+const restPerWork = 20;
+const restMsMax = 1_000;
+/** A node may owe this much rest, so a single conflict is settled at once. */
+const owedMsMax = 100;
+const emptyBody = new TextEncoder().encode('{}');
+
+interface SettlerContext {
+  readonly name: string;
+  readonly keys: DatabaseKeys;
+  readonly store: Store;
+  readonly onBackgroundFailure: (work: string, cause: unknown) => void;
+}
+
+interface SettlerHost {
+  /** Runs work that adds revisions to this document. */
+  readonly rework: (id: string, work: (turn: Turn) => void) => Promise<void>;
+  readonly settings: () => ApplySettings & DatabaseSettings;
+  /** False while the list of conflicts is being made, and on a node that does not decide on writes. */
+  readonly maySettle: () => boolean;
+  /** Whether functions of design documents decide on writes. */
+  readonly hasValidation: () => boolean;
+}
+
+export class ConflictSettler {
+  readonly #context: SettlerContext;
+  readonly #host: SettlerHost;
+  /** All conflicts up to this sequence have been handled since the rule was chosen. */
+  #seen = 0;
+  /** The sides of each document whose merge has exceeded its budget. */
+  readonly #givenUp = new Map<string, readonly Revision[]>();
+  #beginnings = 0;
+  #isAsked = false;
+  readonly #stopping = new AbortController();
+  /** The time at which the node has rested for all its merges of texts. */
+  #restedAtMs = 0;
+  #running: Promise<void> | undefined;
+
+  constructor(context: SettlerContext, host: SettlerHost) {
+    this.#context = context;
+    this.#host = host;
+  }
+
+  /** Starts looking for new conflicts. */
+  look(): void {
+    this.#isAsked = true;
+    this.#running ??= this.#run();
+  }
+
+  /** Handles all conflicts again, because a new rule may settle others. */
+  beginAnew(): void {
+    this.#seen = 0;
+    this.#beginnings += 1;
+    this.#givenUp.clear();
+  }
+
+  async idle(): Promise<void> {
+    while (this.#running !== undefined) await this.#running;
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#running;
+  }
+
+  get #isStopped(): boolean {
+    return this.#stopping.signal.aborted;
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#isAsked && !this.#isStopped) {
+        this.#isAsked = false;
+        if (this.#host.maySettle()) await this.#settleNew();
+        await this.#rest();
+      }
+    } catch (cause) {
+      // The next write starts another try.
+      if (!this.#isStopped) this.#context.onBackgroundFailure('settling conflicts', cause);
+    } finally {
+      this.#running = undefined;
+    }
+  }
+
+  #oweRest(begunMs: number): void {
+    const nowMs = performance.now();
+    const restedAtMs = Math.max(this.#restedAtMs, nowMs) + restPerWork * (nowMs - begunMs);
+    this.#restedAtMs = Math.min(restedAtMs, nowMs + restMsMax);
+  }
+
+  async #rest(): Promise<void> {
+    const restMs = this.#restedAtMs - performance.now() - owedMsMax;
+    if (restMs > 0) await sleep(restMs, undefined, { signal: this.#stopping.signal });
+  }
+
+  async #settleNew(): Promise<void> {
+    const { keys, store } = this.#context;
+    const beginnings = this.#beginnings;
+    // The rule and the leader can change while a thread merges.
+    const mayGoOn = () => !this.#isStopped && beginnings === this.#beginnings && this.#host.maySettle();
+    const from = after(keys.ofNumber(keyKinds.conflict, this.#seen));
+    for await (const entries of store.scan(keys.range(keyKinds.conflict, from), { keysOnly: true })) {
+      for (const { key } of entries) {
+        const resolver = resolverIn(this.#host.settings());
+        if (resolver === 'keep' || this.#isStopped) return;
+        // A merge says what no side said, and has no author whom the functions could judge. People settle the conflict instead.
+        if (resolver !== 'last-write-wins' && this.#host.hasValidation()) return;
+        const sequence = numberOf(key);
+        const change = store.get(keys.ofNumber(keyKinds.sequence, sequence));
+        // Undefined when the document has changed since. It then comes again at a later place.
+        if (change !== undefined) await this.#settleOne(decodeChange(change).id, resolver, mayGoOn);
+        if (!mayGoOn()) return;
+        this.#seen = Math.max(this.#seen, sequence);
+      }
+    }
+  }
+
+  async #settleOne(id: string, rule: ResolverRule, mayGoOn: () => boolean): Promise<void> {
+    let attempt: Attempt = { rule, choice: 0, needed: [] };
+    for (;;) {
+      await yieldIfDue(`database:${this.#context.name}`);
+      if (!mayGoOn()) return;
+      const step = await this.#tryInTurn(id, attempt);
+      if (step.kind === 'over') return;
+      const next =
+        step.kind === 'next'
+          ? { rule, choice: attempt.choice + 1, needed: [] }
+          : await this.#tryInThread(id, attempt, step);
+      if (next === undefined) return;
+      attempt = next;
+    }
+  }
+
+  async #tryInTurn(id: string, attempt: Attempt): Promise<Step> {
+    let step: Step = { kind: 'over' };
+    await this.#host.rework(id, (turn) => {
+      const head = turn.head(id);
+      // A function that decides on writes may have come while a thread was merging.
+      const isForbidden = attempt.rule !== 'last-write-wins' && this.#host.hasValidation();
+      if (head === undefined || isForbidden || this.#isGivenUp(head)) return;
+      const begunMs = performance.now();
+      step = settleInTurn(turn, head, attempt, this.#host.settings());
+      if (attempt.rule === 'text') this.#oweRest(begunMs);
+    });
+    return step;
+  }
+
+  /** Undefined when the merge has exceeded its budget. */
+  async #tryInThread(id: string, attempt: Attempt, { live, sides }: Heavy): Promise<Attempt | undefined> {
+    let begunMs = 0;
+    try {
+      if (sides === undefined) throw beyondBudget('mergeHeapMegabytesMax');
+      const result = await runJob({
+        tenant: `database:${this.#context.name}`,
+        name: 'settleSides',
+        signal: this.#stopping.signal,
+        read: () => {
+          begunMs = performance.now();
+          return { input: sides, weight: weightOf(sides) };
+        },
+      });
+      if (result.kind === 'needs')
+        return { ...attempt, needed: [...sides.ancestors.keys(), ...result.revisions] };
+      if (attempt.rule === 'text') this.#oweRest(begunMs);
+      return { ...attempt, made: { sides: namesOf(sides.leaves), settlement: result } };
+    } catch (error) {
+      if (!isBeyondBudget(error)) throw error;
+      this.#givenUp.set(id, live);
+      this.#context.onBackgroundFailure(`merging the sides of the document ${JSON.stringify(id)}`, error);
+      return undefined;
+    }
+  }
+
+  /** An edit of one side hardly makes a merge easier. Fewer sides may, and a conflict with only new sides is another one. */
+  #isGivenUp(head: Head): boolean {
+    const tried = this.#givenUp.get(head.id);
+    if (tried === undefined) return false;
+    const live = new Set(liveLeavesOf(head));
+    if (live.size >= tried.length && tried.some((revision) => live.has(revision))) return true;
+    this.#givenUp.delete(head.id);
+    return false;
+  }
+}
+
+/** The try to settle one choice of sides, with the results that threads have given so far. */
+interface Attempt {
+  readonly rule: ResolverRule;
+  readonly choice: number;
+  /** The ancestors whose contents the merge needs. */
+  readonly needed: readonly Revision[];
+  readonly made?: { readonly sides: string; readonly settlement: Settlement };
+}
+
+/** The merge is too much for a turn. `sides` is undefined when it is too much for a thread, too. */
+interface Heavy {
+  readonly kind: 'heavy';
+  readonly live: readonly Revision[];
+  readonly sides: Sides | undefined;
+}
+
+/** `next`: this choice has changed nothing, and a further one is left. */
+type Step = { readonly kind: 'over' } | { readonly kind: 'next' } | Heavy;
+
+function settleInTurn(turn: Turn, head: Head, attempt: Attempt, settings: ApplySettings): Step {
+  const { choice, made, rule } = attempt;
+  const all = someSides(turn, head);
+  // A revision of the last generation cannot have a child.
+  if (all.length < 2 || all.some(({ revision }) => generationOf(revision) >= generationMax))
+    return { kind: 'over' };
+  const [leaves, next] = (rule === 'text' ? choicesOfSides(all) : [all]).slice(choice);
+  // A document that has changed comes again.
+  if (leaves === undefined || (made !== undefined && made.sides !== namesOf(leaves))) return { kind: 'over' };
+  const settlement =
+    rule === 'last-write-wins'
+      ? settleLeaves(rule, { leaves, base: { kind: 'none' } }, settings.digest)
+      : (made?.settlement ?? mergeInPlace(turn, head, { leaves, rule, needed: attempt.needed }));
+  if (settlement.kind === 'heavy') return settlement;
+  const hasChanged = keepSettlement(turn, head, { leaves, settlement }, settings);
+  return { kind: hasChanged || next === undefined ? 'over' : 'next' };
+}
+
+function mergeInPlace(turn: Turn, head: Head, wanted: Parameters<typeof gatherSides>[1]): Settlement | Heavy {
+  const sides = gatherSides(head, wanted, (revision) => recordOf(turn, head, revision));
+  if (sides === undefined || weightOf(sides) > inPlaceWeightMax)
+    return { kind: 'heavy', sides, live: liveLeavesOf(head) };
+  const result = settleSides(sides);
+  if (result.kind !== 'needs') return result;
+  return mergeInPlace(turn, head, { ...wanted, needed: [...wanted.needed, ...result.revisions] });
+}
+
+function weightOf({ bytes, rule, steps }: Sides): number {
+  return bytes * (rule === 'text' ? textWeight : 1) + steps;
+}
+
+function namesOf(leaves: readonly ResolvableLeaf[]): string {
+  return leaves.map(({ revision }) => revision).join();
+}
+
+function liveLeavesOf({ graph }: Head): readonly Revision[] {
+  return graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
+}
+
+/** Returns whether the document has changed. It then comes again, if it has further sides. */
+function keepSettlement(
+  turn: Turn,
+  head: Head,
+  { leaves, settlement }: { readonly leaves: readonly ResolvableLeaf[]; readonly settlement: Settlement },
+  settings: ApplySettings,
+): boolean {
+  if (settlement.kind === 'ended') end(turn, head, settlement.revisions, settings);
+  if (settlement.kind !== 'merged') return settlement.kind === 'ended';
+  const { deleted, parents, revision, stamp } = settlement.revision;
+  const attachments = settlement.revision.attachments.map((stub) => {
+    const isInherited = leaves[0]?.attachments.some(
+      ({ blob, name }) => blob === stub.blob && name === stub.name,
+    );
+    // A content from another side is new on the branch that continues.
+    return isInherited === true ? stub : { ...stub, revpos: generationOf(revision) };
+  });
+  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return false;
+  const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
+  const { body } = settlement.revision;
+  settle(turn, head.id, head, graph, { revision, record: { attachments, body, stamp } }, settings);
+  return true;
+}
+
+/** The best live leaves, at least two if there are so many. Nodes with the same leaves choose the same ones. */
+function someSides(turn: Turn, head: Head) {
+  const sides: ReturnType<typeof resolvableLeaf>[] = [];
+  let bytes = 0;
+  for (const leaf of head.graph.leaves) {
+    if (leaf.deleted || sides.length === sidesTogether || (sides.length > 1 && bytes > bytesTogether)) break;
+    const side = resolvableLeaf(turn, head, leaf);
+    bytes += side.body.length;
+    sides.push(side);
+  }
+  return sides;
+}
+
+/** Ends these leaves with derived tombstones, which are the same on every node. */
+function end(turn: Turn, before: Head, revisions: readonly Revision[], settings: ApplySettings): void {
+  const { id } = before;
+  for (const parent of revisions) {
+    const head = turn.head(id) ?? before;
+    const revision = derivedTombstone(parent, settings.digest);
+    const node: RevisionNode = { revision, parents: [parent], deleted: true, stored: true };
+    const { graph } = addRevision(head.graph, node);
+    settle(turn, id, head, graph, { revision, record: { attachments: [], body: emptyBody } }, settings);
+  }
+}

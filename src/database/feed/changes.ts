@@ -1,0 +1,443 @@
+/**
+ * The changes feed. It reads the by-sequence index in order. A live feed then continues with every new commit.
+ *
+ * Each row shows a document's latest change. The document may change again after the index was read and before the
+ * document is read. The row is then left out, because the document comes again later, at its new place.
+ */
+
+import { setImmediate } from 'node:timers/promises';
+import type { Revision } from '../../document/graph/revision.ts';
+import { treeLeaves } from '../../document/graph/tree-projection.ts';
+import { failure } from '../../errors.ts';
+import type { Chapter } from '../../replication/chapters.ts';
+import {
+  formatPosition,
+  namedPositions,
+  type Position,
+  parsePosition,
+  resumeFrom,
+} from '../../replication/position.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import { keyKinds, numberOf } from '../../store/keys.ts';
+import type { Entry, KeyRange } from '../../store/store.ts';
+import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
+import type { ReadContext } from '../reading/reads.ts';
+import { openRevisions, readLeaf, withConflicts } from '../reading/reads.ts';
+import type { ChangeRecord } from '../storage/records.ts';
+import { decodeChange, decodeHead } from '../storage/records.ts';
+import { BUCKET_SPAN } from '../writing/turn.ts';
+import { joinPlaces, type OtherFeeds } from './other-feeds.ts';
+
+/** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
+const batchBytesMax = 65_536;
+/** A filter may take long for one document. After this many documents, the node serves other requests. */
+const matchedPerTurn = 32;
+/** The number of documents that a filter function gets in one call, because each call goes to another thread. */
+const filteredAtOnce = 100;
+const filteredBytesMax = 262_144;
+/** A reader so near the end gets its entries by their keys, because a scan goes to another thread and back. */
+const nearPlacesMax = 64;
+/** The chunk of a scan is unpacked when it arrives, outside any time slice. So chunks are small where crowds may read. */
+const sharedChunkBytes = 16_384;
+
+export interface ChangesContext extends ReadContext {
+  /** The position of the newest committed change. */
+  readonly position: () => Position;
+  /** The position of a place in the form for readers. */
+  readonly positionAt: (place: number) => Position;
+  readonly buckets: ReadonlyMap<number, number>;
+  /** Absent in a single-leader database, whose replicas count alike. */
+  readonly otherFeeds: OtherFeeds | undefined;
+  /** Resolves at the next commit or when the signal aborts. Rejects when the database is deleted. */
+  readonly nextCommit: (signal: AbortSignal | undefined) => Promise<void>;
+}
+
+/** The start of a feed for a reader that gives `since`. */
+export interface FeedStart {
+  readonly place: number;
+  /** The places that the reader has reached in the feeds of other replicas, as its token says. */
+  readonly others: readonly Position[];
+}
+
+/** @throws TercetError bad_request for a `since` that is no token */
+export function startOf(since: string, now: Position, chapters: readonly Chapter[]): FeedStart {
+  const token = parsePosition(since);
+  switch (token.kind) {
+    case 'beginning':
+      return { place: 0, others: [] };
+    case 'now':
+      return { place: now.place, others: [] };
+    case 'position': {
+      const named = namedPositions(token);
+      const others = named.filter(({ incarnation }) => incarnation !== now.incarnation);
+      return { place: resumeFrom(named, now, chapters), others };
+    }
+    case 'malformed':
+      throw failure('bad_request', "Malformed sequence supplied in 'since' parameter.");
+  }
+}
+
+/** Reads the feed from `start` on; see {@link ChangesQuery}. */
+export async function* changes(
+  context: ChangesContext,
+  query: ChangesQuery,
+  start: FeedStart,
+): AsyncIterable<ChangesBatch> {
+  const reader = new FeedReader(context, query, start);
+  const patience = query.patience ?? query.signal;
+  while (query.signal?.aborted !== true) {
+    // Checked before reading, because the time limit applies to waiting, not to finding rows that exist.
+    const isLastLook = patience?.aborted === true;
+    yield* reader.catchUp();
+    if (reader.finished || isLastLook || query.live !== true || query.descending === true) return;
+    if (context.position().place === reader.place) await context.nextCommit(patience);
+    // One commit may wake thousands of feeds.
+    if (query.tenant !== undefined) await yieldIfDue(query.tenant);
+  }
+}
+
+type Matches = Extract<ChangesFilter, { readonly kind: 'matcher' }>['matches'];
+type FilterFunction = Extract<ChangesFilter, { readonly kind: 'function' }>['passes'];
+
+/** A row whose leaves the filter function has not judged yet. */
+interface Candidate {
+  readonly place: number;
+  readonly record: ChangeRecord;
+  readonly revisions: readonly Revision[];
+}
+
+class FeedReader {
+  /** The last sequence that was read. */
+  place: number;
+  finished = false;
+  readonly #context: ChangesContext;
+  readonly #query: ChangesQuery;
+  readonly #tokens: Tokens;
+  #left: number;
+
+  constructor(context: ChangesContext, query: ChangesQuery, start: FeedStart) {
+    this.#context = context;
+    this.#query = query;
+    this.#tokens = new Tokens(context, start);
+    this.#left = query.limit ?? Number.POSITIVE_INFINITY;
+    this.place = start.place;
+  }
+
+  /** Gives all committed changes, and then an empty batch that tells the feed's position. */
+  async *catchUp(): AsyncIterable<ChangesBatch> {
+    const { keys, store } = this.#context;
+    const end = this.#context.position().place;
+    const descending = this.#query.descending === true;
+    const from = keys.ofNumber(keyKinds.sequence, this.place + 1);
+    const range: KeyRange = keys.range(keyKinds.sequence, from, keys.ofNumber(keyKinds.sequence, end + 1));
+    if (this.#left > 0 && this.place < end) {
+      // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
+      const mayRush = !descending && this.#query.includeDocuments !== true;
+      const isNear = mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left);
+      const isShared = this.#query.tenant !== undefined;
+      const chunks = isNear
+        ? [this.#entriesUpTo(end)]
+        : store.scan(range, {
+            reverse: descending,
+            ...this.#scanLimit(),
+            ...(isShared && { chunkBytes: sharedChunkBytes }),
+          });
+      for await (const entries of chunks) {
+        const { filter } = this.#query;
+        const batches =
+          filter?.kind === 'function' ? this.#filtered(entries, filter.passes) : this.#batchesOf(entries);
+        for await (const rows of batches) {
+          if (this.#query.signal?.aborted === true) return;
+          // Counting the pending changes takes a while, so the documents are passed on before.
+          if (rows.length > 0) yield this.#batch(rows, undefined);
+        }
+        if (this.#left === 0) break;
+      }
+      if (!descending && this.#left > 0) this.place = end;
+    }
+    this.finished = this.#left <= 0;
+    // A descending feed cannot be continued, so nothing is pending.
+    const pending = descending ? 0 : await pendingAfter(this.#context, this.place);
+    yield this.#batch([], pending);
+  }
+
+  #entriesUpTo(end: number): readonly Entry[] {
+    const { keys, store } = this.#context;
+    const entries: Entry[] = [];
+    for (let place = this.place + 1; place <= end; place++) {
+      const key = keys.ofNumber(keyKinds.sequence, place);
+      const value = store.get(key);
+      if (value !== undefined) entries.push({ key, value });
+    }
+    return entries;
+  }
+
+  /** Without a filter, no more entries are needed than rows. When a row is left out, the next loop reads more. */
+  #scanLimit(): { readonly limit?: number } {
+    const unfiltered = this.#query.filter === undefined && this.#query.includeDocuments !== true;
+    return unfiltered && Number.isFinite(this.#left) ? { limit: this.#left } : {};
+  }
+
+  /** The rows of some entries, in batches of bounded size, because a slow reader holds one batch in memory. */
+  async *#batchesOf(entries: readonly Entry[]): AsyncIterable<ChangeRow[]> {
+    const { filter, tenant } = this.#query;
+    let rows: ChangeRow[] = [];
+    let bytes = 0;
+    let examined = 0;
+    for (const { key, value } of entries) {
+      const place = numberOf(key);
+      const pause = tenant === undefined ? undefined : yieldIfDue(tenant);
+      if (pause !== undefined) await pause;
+      examined += 1;
+      if (filter?.kind === 'matcher' && examined % matchedPerTurn === 0) await setImmediate();
+      const record = decodeChange(value);
+      const row =
+        filter?.kind === 'matcher'
+          ? await this.#matchedRow(place, record, filter.matches)
+          : this.#row(place, record);
+      this.place = place;
+      if (row === undefined) continue;
+      rows.push(row);
+      bytes += row.document?.body.byteLength ?? 0;
+      this.#left -= 1;
+      if (this.#left === 0) break;
+      if (bytes < batchBytesMax) continue;
+      yield rows;
+      rows = [];
+      bytes = 0;
+    }
+    yield rows;
+  }
+
+  /** Like {@link #batchesOf}, with a function that decides which leaves a row names. */
+  async *#filtered(entries: readonly Entry[], passes: FilterFunction): AsyncIterable<ChangeRow[]> {
+    let next = 0;
+    while (next < entries.length && this.#left > 0) {
+      const candidates: Candidate[] = [];
+      const documents: DocumentRevision[] = [];
+      let bytes = 0;
+      for (; next < entries.length && documents.length < filteredAtOnce && bytes < filteredBytesMax; next++) {
+        const { key, value } = entries[next]!;
+        const record = decodeChange(value);
+        const leaves = this.#leafDocuments(record);
+        candidates.push({ place: numberOf(key), record, revisions: leaves.map(({ revision }) => revision) });
+        for (const leaf of leaves) {
+          documents.push(leaf);
+          bytes += leaf.body.byteLength;
+        }
+      }
+      const passed = documents.length === 0 ? [] : await passes(documents);
+      yield this.#passedRows(candidates, passed);
+    }
+  }
+
+  #passedRows(candidates: readonly Candidate[], passed: readonly boolean[]): ChangeRow[] {
+    const rows: ChangeRow[] = [];
+    let at = 0;
+    for (const { place, record, revisions: leaves } of candidates) {
+      const revisions = leaves.filter(() => passed[at++]);
+      this.place = place;
+      if (revisions.length === 0) continue;
+      const { deleted, id, winner } = record;
+      const document = this.#query.includeDocuments === true ? this.#document(id, winner) : undefined;
+      if (this.#query.includeDocuments === true && document === undefined) continue;
+      rows.push({ sequence: this.#tokens.at(place), id, deleted, revisions, ...(document && { document }) });
+      this.#left -= 1;
+      if (this.#left === 0) break;
+    }
+    return rows;
+  }
+
+  /** Empty when the document has changed since: then it comes again later in the feed. */
+  #leafDocuments(record: ChangeRecord): readonly DocumentRevision[] {
+    const { id, winner } = record;
+    const leaves = this.#query.style === 'all_docs' ? this.#leaves(record) : [winner];
+    if (readLeaf(this.#context, id, winner) === undefined) return [];
+    const opened = [...openRevisions(this.#context, id, leaves, { path: true })];
+    return opened.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
+  }
+
+  async #matchedRow(place: number, record: ChangeRecord, matches: Matches): Promise<ChangeRow | undefined> {
+    const document = this.#document(record.id, record.winner);
+    if (document === undefined) return undefined;
+    const row = this.#row(place, record, document);
+    return (await matches(document)) ? row : undefined;
+  }
+
+  #row(place: number, record: ChangeRecord, known?: DocumentRevision): ChangeRow | undefined {
+    const { filter, includeDocuments, style } = this.#query;
+    const { id, deleted, winner } = record;
+    if (filter?.kind === 'ids' && !filter.ids.has(id)) return undefined;
+    if (filter?.kind === 'design' && !id.startsWith('_design/')) return undefined;
+    const document = includeDocuments === true ? (known ?? this.#document(id, winner)) : undefined;
+    if (includeDocuments === true && document === undefined) return undefined;
+    const revisions = style === 'all_docs' ? this.#leaves(record) : [winner];
+    const sequence = this.#tokens.at(place);
+    if (document === undefined) return { sequence, id, deleted, revisions };
+    return { sequence, id, deleted, revisions, document };
+  }
+
+  #document(id: string, winner: Revision): DocumentRevision | undefined {
+    if (this.#query.conflicts !== true) return readLeaf(this.#context, id, winner);
+    const record = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
+    const document = record === undefined ? undefined : withConflicts(this.#context, record, id);
+    return document?.revision === winner ? document : undefined;
+  }
+
+  #leaves(record: ChangeRecord): readonly Revision[] {
+    if (record.leaves !== undefined) return record.leaves;
+    const head = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, record.id));
+    if (head === undefined) return [record.winner];
+    const { graph } = decodeHead(record.id, head);
+    return treeLeaves(graph, this.#context.digest).map((leaf) => leaf.revision);
+  }
+
+  #batch(rows: readonly ChangeRow[], pending: number | undefined): ChangesBatch {
+    return { rows, lastSequence: this.#tokens.at(this.place), pending };
+  }
+}
+
+/** Makes the tokens for one reader. The part about other replicas' feeds rarely changes, so it is built only when it does. */
+class Tokens {
+  readonly #positionAt: ChangesContext['positionAt'];
+  readonly #otherFeeds: OtherFeeds | undefined;
+  readonly #start: FeedStart;
+  /** The text after the own place. It is valid from place `#from` up to, but not including, `#to`. */
+  #ending = '';
+  #from = 0;
+  #to = Number.POSITIVE_INFINITY;
+  #version = 0;
+
+  constructor({ otherFeeds, positionAt }: ChangesContext, start: FeedStart) {
+    this.#positionAt = positionAt;
+    this.#otherFeeds = otherFeeds;
+    this.#start = start;
+    if (otherFeeds !== undefined) this.#to = 0;
+  }
+
+  at(place: number): string {
+    const feeds = this.#otherFeeds;
+    const isCurrent = place >= this.#from && place < this.#to && this.#version === (feeds?.version ?? 0);
+    if (!isCurrent && feeds !== undefined) this.#look(feeds, place);
+    return `${formatPosition(this.#positionAt(place))}${this.#ending}`;
+  }
+
+  #look(feeds: OtherFeeds, place: number): void {
+    const others = joinPlaces(feeds.seenAt(place), this.#start.others);
+    this.#ending = others.map((other) => `~${formatPosition(other)}`).join('');
+    this.#from = place;
+    this.#to = feeds.nextAfter(place);
+    this.#version = feeds.version;
+  }
+}
+
+/** The number of documents whose latest change is after `place`. Whole buckets come from memory, the rest is counted. */
+export async function pendingAfter(
+  context: Pick<ChangesContext, 'buckets' | 'keys' | 'position' | 'store'>,
+  place: number,
+): Promise<number> {
+  const { keys, store } = context;
+  if (place >= context.position().place) return 0;
+  const bucket = Math.floor(place / BUCKET_SPAN);
+  let pending = 0;
+  const bucketEnd = Math.floor(context.position().place / BUCKET_SPAN);
+  for (let later = bucket + 1; later <= bucketEnd; later++) pending += context.buckets.get(later) ?? 0;
+  const range = keys.range(
+    keyKinds.sequence,
+    keys.ofNumber(keyKinds.sequence, place + 1),
+    keys.ofNumber(keyKinds.sequence, (bucket + 1) * BUCKET_SPAN),
+  );
+  for await (const entries of store.scan(range, { keysOnly: true })) pending += entries.length;
+  return pending;
+}
+
+/** The number of entries of the by-sequence index in each {@link BUCKET_SPAN} sequences, for `pending`. */
+export async function readBuckets(
+  context: Pick<ReadContext, 'keys' | 'store'>,
+  lastSequence: number,
+): Promise<Map<number, number>> {
+  const last = Math.floor(lastSequence / BUCKET_SPAN);
+  const few = last < FEW_BUCKETS_MAX ? unlessLost(() => bucketsThrough(context, last)) : undefined;
+  return few ?? scanBuckets(context);
+}
+
+/** Up to this many buckets are read faster by their keys than by a scan. */
+const FEW_BUCKETS_MAX = 32;
+
+function bucketsThrough(
+  { keys, store }: Pick<ReadContext, 'keys' | 'store'>,
+  last: number,
+): Map<number, number> {
+  const buckets = new Map<number, number>();
+  for (let bucket = 0; bucket <= last; bucket++) {
+    const value = store.get(keys.ofNumber(keyKinds.bucket, bucket));
+    if (value !== undefined) buckets.set(bucket, countIn(value));
+  }
+  return buckets;
+}
+
+function countIn(bucket: Uint8Array): number {
+  return new DataView(bucket.buffer, bucket.byteOffset).getUint16(0);
+}
+
+async function scanBuckets({
+  keys,
+  store,
+}: Pick<ReadContext, 'keys' | 'store'>): Promise<Map<number, number>> {
+  const buckets = new Map<number, number>();
+  let areLost = false;
+  const onLost = () => {
+    areLost = true;
+  };
+  for await (const entries of store.scan(keys.range(keyKinds.bucket), { onLost })) {
+    for (const { key, value } of entries) {
+      buckets.set(numberOf(key), countIn(value));
+    }
+  }
+  return areLost ? countBuckets({ keys, store }) : buckets;
+}
+
+async function countBuckets({
+  keys,
+  store,
+}: Pick<ReadContext, 'keys' | 'store'>): Promise<Map<number, number>> {
+  const buckets = new Map<number, number>();
+  for await (const entries of store.scan(keys.range(keyKinds.sequence), { keysOnly: true })) {
+    for (const { key } of entries) {
+      const bucket = Math.floor(numberOf(key) / BUCKET_SPAN);
+      buckets.set(bucket, (buckets.get(bucket) ?? 0) + 1);
+    }
+  }
+  return buckets;
+}
+
+/** Wakes live feeds after a commit, and ends them when their database is deleted. */
+export class CommitSignal {
+  readonly #waiters = new Set<() => void>();
+  #ended: Error | undefined;
+
+  /** Resolves at the next commit or when the signal aborts. Rejects once {@link end} was called. */
+  next(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const done = () => {
+        this.#waiters.delete(done);
+        signal?.removeEventListener('abort', done);
+        if (this.#ended === undefined) resolve();
+        else reject(this.#ended);
+      };
+      this.#waiters.add(done);
+      signal?.addEventListener('abort', done);
+      if (signal?.aborted === true || this.#ended !== undefined) done();
+    });
+  }
+
+  committed(): void {
+    for (const waiter of [...this.#waiters]) waiter();
+  }
+
+  end(cause: Error): void {
+    this.#ended = cause;
+    this.committed();
+  }
+}

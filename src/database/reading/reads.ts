@@ -1,0 +1,304 @@
+/** Reads documents. Reads are synchronous, and each answer shows one moment of the committed state. */
+
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { parseRevision } from '../../document/graph/revision.ts';
+import {
+  emptyGraph,
+  indexOfRevision,
+  nodeOf,
+  type RevisionGraph,
+} from '../../document/graph/revision-graph.ts';
+import {
+  endsWithoutWayBack,
+  latestLeavesOf,
+  missing,
+  pathOf,
+  pathOfDerived,
+} from '../../document/graph/revision-path.ts';
+import { mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeys } from '../../store/keys.ts';
+import { keyKinds } from '../../store/keys.ts';
+import type { Store } from '../../store/store.ts';
+import type {
+  DocumentRevision,
+  OpenRevision,
+  ReadOptions,
+  ReadOutcome,
+  RevisionDifference,
+  RevisionInfo,
+} from '../model.ts';
+import type { BodyRecord, Head } from '../storage/records.ts';
+import {
+  decodeBody,
+  decodeHead,
+  decodeHeadBody,
+  decodeHeadSummary,
+  decodeNodeCount,
+} from '../storage/records.ts';
+
+const EMPTY_BODY = new TextEncoder().encode('{}');
+const keptHeadBytesMax = 65_536;
+/** The empty content of a derived tombstone. It only ends a merged branch for clients that know trees. */
+const DERIVED: BodyRecord = { attachments: [], body: EMPTY_BODY };
+
+/** The sources for reading single documents. */
+export interface DocumentContext {
+  readonly store: Pick<Store, 'get'>;
+  readonly keys: DatabaseKeys;
+  readonly digest: Digest;
+}
+
+export interface ReadContext extends DocumentContext {
+  readonly store: Store;
+}
+
+export function readDocument(context: DocumentContext, id: string, options: ReadOptions): ReadOutcome {
+  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
+  if (record === undefined) return { kind: 'missing' };
+  if (!needsGraph(options)) {
+    const { winner, deleted } = decodeHeadSummary(record);
+    if (deleted) return { kind: 'deleted' };
+    return { kind: 'found', document: { id, revision: winner, deleted, ...decodeHeadBody(record) } };
+  }
+  const head = decodeHead(id, record);
+  if (options.revision === undefined) {
+    if (head.deleted) return { kind: 'deleted' };
+    return { kind: 'found', document: describe(context, head, head.winner, head, options) };
+  }
+  const revision = options.latest === true ? latestOf(head, options.revision) : options.revision;
+  const body = revision === undefined ? undefined : bodyOf(context, head, revision);
+  if (revision === undefined || body === undefined) return { kind: 'missing' };
+  return { kind: 'found', document: describe(context, head, revision, body, options) };
+}
+
+/** The winner, deleted or not, as lists with documents show it. */
+export function readWinner(record: Uint8Array, id: string): DocumentRevision {
+  const { winner, deleted } = decodeHeadSummary(record);
+  return { id, revision: winner, deleted, ...decodeHeadBody(record) };
+}
+
+/** The winner for a row of the changes feed; undefined when another revision has replaced it since. */
+export function readLeaf(
+  context: DocumentContext,
+  id: string,
+  revision: Revision,
+): DocumentRevision | undefined {
+  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
+  if (record === undefined || decodeHeadSummary(record).winner !== revision) return undefined;
+  return readWinner(record, id);
+}
+
+export function withConflicts(context: DocumentContext, record: Uint8Array, id: string): DocumentRevision {
+  const head = decodeHead(id, record);
+  return describe(context, head, head.winner, head, { conflicts: true });
+}
+
+export interface OpenOptions {
+  readonly latest?: boolean;
+  readonly path?: boolean;
+  /**
+   * Keeps the last head between calls, for a caller that asks for many revisions of one document. The caller must drop it
+   * whenever other work has run.
+   */
+  readonly last?: { head?: Head | undefined } | undefined;
+}
+
+/**
+ * Reads each revision when the caller asks for it, because a document may have many large ones. A revision that was
+ * replaced and compacted in the meantime is missing.
+ */
+export function* openRevisions(
+  context: DocumentContext,
+  id: string,
+  wanted: 'all' | readonly string[],
+  options: OpenOptions,
+): Generator<OpenRevision> {
+  const { last } = options;
+  const source = { id, head: last?.head?.id === id ? last.head : headOf(context, id) };
+  if (last !== undefined) last.head = source.head;
+  const revisions =
+    source.head === undefined ? wanted : revisionsToOpen(context, source.head, wanted, options);
+  if (revisions === 'all') return;
+  for (const revision of revisions) yield openNext(context, source, revision, options);
+}
+
+/** The requested revisions, in the order of the answer. */
+function revisionsToOpen(
+  context: DocumentContext,
+  { graph }: Head,
+  wanted: 'all' | readonly string[],
+  { latest }: { readonly latest?: boolean },
+): readonly string[] {
+  if (wanted === 'all') return treeLeaves(graph, context.digest).map((leaf) => leaf.revision);
+  if (latest !== true) return wanted;
+  // Several requested revisions may have become one leaf, which is answered once.
+  const leaves = new Set<string>();
+  for (const text of wanted) {
+    const revision = parseRevision(text);
+    const known = revision === undefined ? [] : latestLeavesOf(graph, revision);
+    for (const leaf of known.length > 0 ? known : [{ revision: text }]) leaves.add(leaf.revision);
+  }
+  return [...leaves];
+}
+
+/** Reads the next revision. A large head is not kept in memory until then. */
+function openNext(
+  context: DocumentContext,
+  source: { readonly id: string; head: Head | undefined },
+  revision: string,
+  options: { readonly path?: boolean },
+): OpenRevision {
+  const head = source.head ?? headOf(context, source.id);
+  source.head = head === undefined || head.body.length > keptHeadBytesMax ? undefined : head;
+  return head === undefined ? { kind: 'missing', revision } : open(context, head, revision, options);
+}
+
+function headOf(context: DocumentContext, id: string): Head | undefined {
+  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
+  return record === undefined ? undefined : decodeHead(id, record);
+}
+
+/** The revisions in all branches of a document. A document that the disk lost has none. */
+export function countRevisions({ keys, store }: DocumentContext, id: string): number {
+  const record = unlessLost(() => store.get(keys.ofText(keyKinds.head, id)));
+  return record === undefined ? 0 : decodeNodeCount(record);
+}
+
+export interface DifferenceOptions {
+  /** Also asks for tombstones of merged branches whose ancestors are not known here, because another replica may know them. */
+  readonly waysBack?: boolean;
+}
+
+export function revisionsDifference(
+  context: DocumentContext,
+  wanted: ReadonlyMap<string, readonly string[]>,
+  graveOf: (id: string) => RevisionGraph | undefined,
+  { waysBack = false }: DifferenceOptions = {},
+): Map<string, RevisionDifference> {
+  const differences = new Map<string, RevisionDifference>();
+  for (const [id, revisions] of wanted) {
+    // A document that the disk lost counts as missing here.
+    const record = unlessLost(() => context.store.get(context.keys.ofText(keyKinds.head, id)));
+    if (record === undefined) {
+      const buried = missing(graveOf(id) ?? emptyGraph, revisions as readonly Revision[], context.digest);
+      // A forgotten document has no attachments left, so a stub cannot refer to them.
+      if (buried.missing.length > 0) differences.set(id, { ...buried, possibleAncestors: [] });
+      continue;
+    }
+    // In most cases the winner is requested, which needs no graph.
+    if (revisions.length === 1 && decodeHeadSummary(record).winner === revisions[0]) continue;
+    const known = decodeHead(id, record).graph;
+    const difference = missing(known, revisions as readonly Revision[], context.digest);
+    const ends = waysBack ? endsWithoutWayBack(known, revisions as readonly Revision[], context.digest) : [];
+    if (difference.missing.length + ends.length > 0)
+      differences.set(id, { ...difference, missing: [...difference.missing, ...ends] });
+  }
+  return differences;
+}
+
+function open(
+  context: DocumentContext,
+  head: Head,
+  text: string,
+  options: { readonly path?: boolean },
+): OpenRevision {
+  const revision = parseRevision(text);
+  const body = revision === undefined ? undefined : bodyOf(context, head, revision);
+  if (revision === undefined || body === undefined) return { kind: 'missing', revision: text };
+  return {
+    kind: 'found',
+    document: describe(context, head, revision, body, { path: options.path === true }),
+  };
+}
+
+function latestOf(head: Head, revision: Revision): Revision | undefined {
+  return latestLeavesOf(head.graph, revision)[0]?.revision;
+}
+
+function bodyOf(context: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
+  if (revision === head.winner) return head;
+  const node = nodeOf(head.graph, revision);
+  if (node === undefined)
+    return derivedParent(context, head.graph, revision) === undefined ? undefined : DERIVED;
+  if (!node.stored) return undefined;
+  const record = context.store.get(context.keys.body(head.id, revision));
+  return record === undefined ? undefined : decodeBody(record);
+}
+
+/** The merged branch that a derived tombstone ends; undefined when the revision is not a derived tombstone. */
+function derivedParent(
+  context: DocumentContext,
+  graph: RevisionGraph,
+  revision: Revision,
+): Revision | undefined {
+  const parent = mergedParentOf(graph, revision, context.digest);
+  // A branch that goes on in the tree has no tombstone.
+  return parent && graph.nodes.some(({ parents }) => parents[0] === parent) ? undefined : parent;
+}
+
+function describe(
+  context: DocumentContext,
+  head: Head,
+  revision: Revision,
+  { attachments, body, stamp }: BodyRecord,
+  options: ReadOptions,
+): DocumentRevision {
+  const { graph, id } = head;
+  const node = nodeOf(graph, revision);
+  const deleted = node?.deleted ?? true;
+  const parents = node?.parents ?? [];
+  const others =
+    options.conflicts === true || options.deletedConflicts === true ? othersOf(context, head) : [];
+  const conflicts = others.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
+  const deletedConflicts = others.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision);
+  const showsPath = options.path === true;
+  const path = showsPath || options.revisionsInfo === true ? treePath(context, graph, revision) : undefined;
+  return {
+    id,
+    revision,
+    deleted,
+    attachments,
+    body,
+    stamp,
+    path: showsPath ? path : undefined,
+    parents: showsPath && parents.length > 1 ? parents : undefined,
+    revisionsInfo:
+      path && options.revisionsInfo === true ? revisionsInfo(graph, path.start, path.ids) : undefined,
+    conflicts: options.conflicts === true && conflicts.length > 0 ? conflicts : undefined,
+    deletedConflicts:
+      options.deletedConflicts === true && deletedConflicts.length > 0 ? deletedConflicts : undefined,
+    localSequence: options.localSequence === true ? head.sequence : undefined,
+  };
+}
+
+function treePath(context: DocumentContext, graph: RevisionGraph, revision: Revision) {
+  const parent = nodeOf(graph, revision) !== undefined ? undefined : derivedParent(context, graph, revision);
+  return parent === undefined ? pathOf(graph, revision) : pathOfDerived(graph, revision, parent);
+}
+
+function othersOf(context: DocumentContext, head: Head) {
+  return treeLeaves(head.graph, context.digest).filter((leaf) => leaf.revision !== head.winner);
+}
+
+function revisionsInfo(graph: RevisionGraph, start: number, ids: readonly string[]): RevisionInfo[] {
+  let place = -1;
+  return ids.map((id, index) => {
+    const revision = `${start - index}-${id}` as Revision;
+    place = indexOfRevision(graph.nodes, revision, place + 1);
+    const node = graph.nodes[place];
+    if (node?.deleted === true) return { revision, status: 'deleted' };
+    return { revision, status: node?.stored === true ? 'available' : 'missing' };
+  });
+}
+
+function needsGraph(options: ReadOptions): boolean {
+  return (
+    options.revision !== undefined ||
+    options.path === true ||
+    options.revisionsInfo === true ||
+    options.conflicts === true ||
+    options.deletedConflicts === true ||
+    options.localSequence === true
+  );
+}

@@ -1,0 +1,208 @@
+/**
+ * Restores documents that this node's disk damaged, one by one, from the other replicas. Single-leader databases are
+ * restored as a whole; see log/damage-repair.ts.
+ *
+ *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four ends:
+ *
+ *     mend      the copies replace it; revisions that only this node had are joined if their bytes are readable, or named in the log
+ *     wait      a node that may have more does not answer: reading the document stays an error, and all are asked again
+ *     forget    all others have forgotten the document as deleted
+ *     give up   no node has it: reading it stays an error until somebody writes or purges it
+ */
+
+import { TercetError } from '../../errors.ts';
+import { atNextBeat } from '../../runtime/beat.ts';
+import type { Log } from '../../runtime/log.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { databaseNumberOf } from '../../store/keys.ts';
+import type { Store } from '../../store/store.ts';
+import type { Database } from '../database.ts';
+import type { Databases } from '../databases.ts';
+import type { Replication } from '../model.ts';
+import { type Copies, type CopySource, type Damaged, revisionsIn } from './mending.ts';
+
+export interface DocumentRepairOptions {
+  readonly databases: Databases;
+  readonly store: Pick<Store, 'damage' | 'health'>;
+  /** Undefined when this repair does not handle databases that are replicated like this. */
+  readonly copiesFor: (replication: Replication) => CopySource | undefined;
+  /** Fetches a local document from the other nodes. Returns the nodes that did not answer. */
+  readonly catchUpLocal: (database: Database, id: string) => Promise<readonly string[]>;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const lookMs = 1_000;
+/** After this many looks, documents that were given up are tried again, because another node may have them now. */
+const looksPerTry = 60;
+/** The number of documents that are fetched, and held in memory, together. */
+const documentsTogether = 20;
+
+export class DocumentRepair {
+  readonly #options: DocumentRepairOptions;
+  /** Messages that were logged already. A later try with the same result is not logged again. */
+  readonly #told = new Set<string>();
+  #cancelNext: () => void = () => {};
+  #running: Promise<void> = Promise.resolve();
+  readonly #stop = new AbortController();
+  #looks = 0;
+
+  constructor(options: DocumentRepairOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    this.#cancelNext = atNextBeat(this.#options.clock, lookMs, () => {
+      this.#running = this.repair()
+        .catch(this.#options.onDefect)
+        .then(() => this.start());
+    });
+  }
+
+  get #isStopped(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#cancelNext();
+    await this.#running;
+  }
+
+  /** Checks once every database with damage. */
+  async repair(): Promise<void> {
+    const { databases, store } = this.#options;
+    this.#looks += 1;
+    const { keys } = store.damage();
+    if (keys.length === 0 || store.health().kind === 'read_only') return;
+    const numbers = new Set(keys.map(databaseNumberOf));
+    for (const name of databases.names()) {
+      if (this.#isStopped || !databases.has(name) || !numbers.has(databases.numberOf(name))) continue;
+      const copiesOf = this.#options.copiesFor(databases.replication(name));
+      if (copiesOf === undefined) continue;
+      try {
+        await this.#repairDatabase(databases.get(name), copiesOf);
+      } catch (error) {
+        // The database was deleted, or the disk refuses. Any other error is a defect.
+        if (!(error instanceof TercetError)) throw error;
+        this.#tell(
+          'warn',
+          { database: name, err: error },
+          `${name}: the damage by the disk cannot be repaired now`,
+        );
+      }
+    }
+  }
+
+  async #repairDatabase(database: Database, copiesOf: CopySource): Promise<void> {
+    const { documents: found, locals } = await database.mending.look();
+    for (const { id, isGivenUp } of found) if (isGivenUp) this.#tellGivenUp(database, id);
+    const mayTryAll = this.#looks % looksPerTry === 0;
+    const documents = found.filter(({ isGivenUp }) => !isGivenUp || mayTryAll);
+    for (let at = 0; at < documents.length && !this.#isStopped; at += documentsTogether) {
+      const damaged = documents.slice(at, at + documentsTogether);
+      const copies = await unlessStopped(copiesOf(database, damaged, this.#stop.signal), this.#stop.signal);
+      if (copies === undefined) return;
+      for (const each of damaged) await this.#end(database, each, copies);
+    }
+    for (const id of locals) await this.#repairLocal(database, id);
+  }
+
+  async #end(database: Database, damaged: Damaged, copies: Copies): Promise<void> {
+    const { id } = damaged;
+    const about = { database: database.name, document: id };
+    const end = endOf(damaged, copies);
+    switch (end.kind) {
+      case 'mend': {
+        const { missing, salvaged } = await database.mending.mend(id, copies.revisions.get(id) ?? []);
+        this.#options.log.warn(about, 'a document that the disk damaged was fetched from another node');
+        if (salvaged.length > 0)
+          this.#options.log.warn(
+            { ...about, revisions: salvaged },
+            'revisions of the repaired document that only this node had were kept',
+          );
+        if (missing.length > 0)
+          this.#options.log.error(
+            { ...about, revisions: missing },
+            'revisions of the repaired document that only this node had are lost',
+          );
+        return;
+      }
+      case 'forget':
+        return database.mending.forget(id, copies.forgotten.get(id) ?? []);
+      case 'wait':
+        return this.#tell(
+          'warn',
+          { ...about, silent: copies.silent },
+          'a damaged document waits for other nodes',
+        );
+      case 'give_up':
+        database.mending.giveUp(id);
+        return this.#tellGivenUp(database, id);
+    }
+  }
+
+  #tellGivenUp({ name }: Database, document: string): void {
+    const text =
+      'no node has a copy of a document that the disk damaged: restore it from a backup, write it again, or purge it';
+    this.#tell('error', { database: name, document }, text);
+  }
+
+  async #repairLocal(database: Database, id: string): Promise<void> {
+    const silent = await this.#options.catchUpLocal(database, id);
+    if (silent.length > 0) return;
+    if (!(await database.mending.dropLocal(id))) return;
+    const about = { database: database.name, document: id };
+    this.#options.log.error(
+      about,
+      'no node has a copy of a local document that the disk damaged: it was deleted',
+    );
+  }
+
+  #tell(level: 'warn' | 'error', about: About, text: string): void {
+    const name = JSON.stringify([about.database, about.document, text]);
+    if (this.#told.has(name)) return;
+    this.#told.add(name);
+    this.#options.log[level](about, text);
+  }
+}
+
+/** Undefined once the signal aborts, because an answer may take longer than a node has for stopping. */
+async function unlessStopped<Result>(
+  work: Promise<Result>,
+  signal: AbortSignal,
+): Promise<Result | undefined> {
+  const stopped = new Promise<undefined>((resolve) => {
+    if (signal.aborted) resolve(undefined);
+    signal.addEventListener('abort', () => resolve(undefined), { once: true });
+  });
+  const result = await Promise.race([work.catch((error: unknown) => ({ error })), stopped]);
+  if (typeof result === 'object' && result !== null && 'error' in result) throw result.error;
+  return result;
+}
+
+interface About extends Readonly<Record<string, unknown>> {
+  readonly database: string;
+  readonly document?: string;
+}
+
+export interface End {
+  readonly kind: 'mend' | 'wait' | 'forget' | 'give_up';
+}
+
+/** The end for a damaged document; the header of this file explains them. */
+export function endOf(
+  { id, isWhole, leaves }: Pick<Damaged, 'id' | 'isWhole' | 'leaves'>,
+  { forgotten, revisions, silent }: Copies,
+): End {
+  const copies = revisions.get(id) ?? [];
+  const known = revisionsIn(copies);
+  const hasAll = leaves?.every((leaf) => known.has(leaf)) === true;
+  if (copies.length > 0 && hasAll) return { kind: 'mend' };
+  // A node that does not answer may have the missing revisions.
+  if (silent.length > 0) return { kind: 'wait' };
+  if (copies.length > 0 && isWhole) return { kind: 'mend' };
+  return { kind: isWhole && forgotten.has(id) ? 'forget' : 'give_up' };
+}

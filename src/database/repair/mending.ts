@@ -1,0 +1,468 @@
+/**
+ * Repairs values that the disk of this node lost, in databases that no log and no leader restores as a whole.
+ *
+ *     look   recomputes counters, indexes and places in the feed (recount.ts); returns the documents that only other replicas have
+ *     mend   replaces a lost document by a copy, in one batch; reading the document is an error until then
+ *
+ * A revision's id follows from its content, and a document's graph is a union, so the copy of any replica is right.
+ * Revisions that only this replica had are joined too, if their bytes are readable.
+ */
+
+import { markUnstored } from '../../document/graph/graph-trimming.ts';
+import { deriveRevision, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { isLeaf, nodeOf } from '../../document/graph/revision-graph.ts';
+import { tombstonesGraph } from '../../leaderless/core/graves.ts';
+import type { Sums } from '../../leaderless/core/hash-buckets.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import {
+  blobOf,
+  bodyKeyParts,
+  chunkSetOf,
+  databaseNumberOf,
+  keyKinds,
+  keyName,
+  kindOf,
+  textOf,
+} from '../../store/keys.ts';
+import type { Entry } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
+import type { Database } from '../database.ts';
+import { applyBurial } from '../leaderless/forgetting.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import type { Blobs } from '../storage/blobs.ts';
+import { type BodyRecord, decodeBody, decodeHead, decodeHeadBody } from '../storage/records.ts';
+import { type ApplySettings, applyTogether } from '../writing/apply.ts';
+import type { Counters, LostDocument, Turn } from '../writing/turn.ts';
+import { type Books, type LostHead, type Recount, recount, scanForRecount } from './recount.ts';
+
+export interface MendingHost {
+  readonly submit: <Result>(work: (turn: Turn) => Result) => Promise<Result>;
+  readonly settings: () => ApplySettings;
+  readonly blobs: Blobs;
+  readonly counters: () => Counters;
+  readonly buckets: ReadonlyMap<number, number>;
+  /** The present sums of the hash tree. */
+  readonly sums: () => Sums | undefined;
+}
+
+/** A document of which some parts must come from another replica. */
+export interface Damaged {
+  readonly id: string;
+  /** The leaves that cannot be read here; undefined when they are unknown. */
+  readonly leaves: readonly Revision[] | undefined;
+  /** Whether the whole document is lost. Otherwise some leaves are, or contents of attachments. */
+  readonly isWhole: boolean;
+  /** Whether no replica has the lost parts; see {@link Mending.giveUp}. */
+  readonly isGivenUp: boolean;
+}
+
+export interface Findings {
+  readonly documents: readonly Damaged[];
+  /** The ids of lost local documents. */
+  readonly locals: readonly string[];
+}
+
+/** Copies of documents from other replicas. */
+export interface Copies {
+  /** The revisions of each document. The contents of their attachments are stored here already. */
+  readonly revisions: ReadonlyMap<string, readonly ReplicatedRevision[]>;
+  /** Documents that every replica has forgotten as deleted, with their tombstones. */
+  readonly forgotten: ReadonlyMap<string, readonly Revision[]>;
+  /** The nodes that did not answer. */
+  readonly silent: readonly string[];
+}
+
+export type CopySource = (
+  database: Database,
+  damaged: readonly Damaged[],
+  signal: AbortSignal,
+) => Promise<Copies>;
+
+/** The source for a database that no other node has. */
+export const noCopies: CopySource = async () => ({ revisions: new Map(), forgotten: new Map(), silent: [] });
+
+/** The fate of leaves that no copy had. */
+export interface OwnLeaves {
+  readonly salvaged: readonly Revision[];
+  readonly missing: readonly Revision[];
+}
+
+interface Lost extends LostDocument, Damaged {
+  /** Revisions that are readable here and may exist nowhere else. */
+  readonly salvaged: readonly ReplicatedRevision[];
+}
+
+/**
+ * Kinds of records that can be deleted when their bytes are lost. They are recomputed, or come back when replicas are
+ * compared.
+ */
+const dispensable: ReadonlySet<number | undefined> = new Set([
+  keyKinds.counters,
+  keyKinds.bucket,
+  keyKinds.hashPart,
+  keyKinds.hashDelta,
+  keyKinds.earlierHashDelta,
+  keyKinds.bucketIds,
+  keyKinds.grave,
+  keyKinds.quarantine,
+  keyKinds.purge,
+  keyKinds.compacted,
+  keyKinds.chapters,
+  keyKinds.conflict,
+  keyKinds.whole,
+]);
+const naming: ReadonlySet<number | undefined> = new Set([
+  keyKinds.bucketIds,
+  keyKinds.hashDelta,
+  keyKinds.earlierHashDelta,
+]);
+const sealBytes = 4;
+const listedTogether = 250;
+/** The length of `{}`. */
+const emptyBytes = 2;
+
+export class Mending {
+  readonly #context: DatabaseContext;
+  readonly #host: MendingHost;
+  readonly #lost = new Map<string, Lost>();
+  #recounting: Promise<unknown> = Promise.resolve();
+  /** Names of the lost keys that were handled already. */
+  #known: ReadonlySet<string> = new Set();
+  /** Chunk set → the blob that it belongs to, for chunk sets with a lost chunk. */
+  #owners: ReadonlyMap<string, string> = new Map();
+  /** Document → the lost blobs that it names. */
+  #naming: ReadonlyMap<string, readonly string[]> = new Map();
+
+  constructor(context: DatabaseContext, host: MendingHost) {
+    this.#context = context;
+    this.#host = host;
+  }
+
+  /** The damaged documents, for turns. */
+  get lost(): ReadonlyMap<string, LostDocument> {
+    return this.#lost;
+  }
+
+  /** Repairs everything that can be repaired without other replicas, and returns the rest. Calls must not overlap. */
+  async look(): Promise<Findings> {
+    const lostKeys = this.#lostKeys();
+    const isNews = lostKeys.some((key) => !this.#known.has(keyName(key)));
+    if (isNews) await this.#recount(lostKeys);
+    if (isNews || lostKeys.length !== this.#known.size) {
+      this.#owners = await this.#ownersOfChunks(lostKeys);
+      this.#naming = await this.#namingAny(this.#lostBlobs(lostKeys));
+    }
+    const blobs = this.#lostBlobs(lostKeys);
+    this.#host.blobs.noteLost(blobs);
+    const leaves = await this.#lostLeaves(lostKeys);
+    const partly = new Set(leaves.keys());
+    for (const [id, named] of this.#naming) if (named.some((blob) => blobs.has(blob))) partly.add(id);
+    for (const [id, { isWhole }] of this.#lost)
+      if (isWhole ? this.#isReadable(id) : !partly.has(id)) this.#lost.delete(id);
+    for (const id of partly) {
+      const before = this.#lost.get(id);
+      if (before?.isWhole === true) continue;
+      const isGivenUp = before?.isGivenUp ?? false;
+      this.#lost.set(id, {
+        id,
+        isWhole: false,
+        isGivenUp,
+        leaves: leaves.get(id) ?? [],
+        bodies: [],
+        salvaged: [],
+      });
+    }
+    this.#known = new Set(lostKeys.map(keyName));
+    const locals = lostKeys.filter((key) => kindOf(key) === keyKinds.local).map(textOf);
+    return { documents: [...this.#lost.values()], locals };
+  }
+
+  /**
+   * Counts and lists the conflicts of a database whose records lack them, while the database is in use. After a loss on
+   * the disk, this happens when the loss is repaired, or when the database is fetched again.
+   */
+  async countConflicts(): Promise<void> {
+    await this.#recounting;
+    const { areConflictsCounted, areConflictsListed } = this.#host.counters();
+    if ((areConflictsCounted && areConflictsListed) === true || this.#lostKeys().length > 0) return;
+    await this.#recount([]);
+  }
+
+  /** Replaces the lost parts of a document by copies. The contents of attachments must be stored here already. */
+  async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<OwnLeaves> {
+    const lost = this.#lost.get(id);
+    if (lost === undefined) return { salvaged: [], missing: [] };
+    const known = revisionsIn(copies);
+    const own = lost.salvaged.filter(({ revision }) => !known.has(revision));
+    await this.#host.submit((turn) => {
+      turn.replaceLost(id);
+      const outcomes = applyTogether(turn, [...copies, ...own], this.#host.settings());
+      // If one copy fails, nothing is stored. Otherwise the others would replace the failed revision.
+      for (const outcome of outcomes) if (outcome.kind === 'failed') throw outcome.error;
+    });
+    const salvaged = own.map(({ revision }) => revision);
+    const missing = (lost.leaves ?? []).filter((leaf) => !known.has(leaf) && !salvaged.includes(leaf));
+    if (lost.isWhole) this.#settled(id);
+    // The parts that the copies lack will not come any more.
+    else this.giveUp(id);
+    return { salvaged, missing };
+  }
+
+  /** Records that no replica has the lost parts. A replicated revision of the document then replaces it. */
+  giveUp(id: string): void {
+    const lost = this.#lost.get(id);
+    if (lost !== undefined) this.#lost.set(id, { ...lost, isGivenUp: true });
+  }
+
+  /** Records that a lost document is deleted and forgotten. */
+  async forget(id: string, tombstones: readonly Revision[]): Promise<void> {
+    await this.#host.submit((turn) => {
+      turn.replaceLost(id);
+      if (turn.leaderless === undefined) return;
+      const idDigest = turn.leaderless.idDigest(id);
+      applyBurial(turn, { id: undefined, idDigest, graph: tombstonesGraph(tombstones) });
+    });
+    this.#settled(id);
+  }
+
+  /** Deletes a local document that is still lost. Returns whether it was. */
+  dropLocal(id: string): Promise<boolean> {
+    const { keys, store } = this.#context;
+    const key = keys.ofText(keyKinds.local, id);
+    return this.#host.submit((turn) => {
+      const isStillLost = unlessLost(() => [store.get(key)]) === undefined;
+      if (isStillLost) turn.add({ kind: 'delete', key });
+      return isStillLost;
+    });
+  }
+
+  /** Removes the document from the lists, so that a later loss is handled again. */
+  #settled(id: string): void {
+    this.#lost.delete(id);
+    const name = keyName(this.#context.keys.ofText(keyKinds.head, id));
+    this.#known = new Set([...this.#known].filter((each) => each !== name));
+  }
+
+  #lostKeys(): readonly Uint8Array[] {
+    const { keys, store } = this.#context;
+    const number = databaseNumberOf(keys.single(keyKinds.counters));
+    return store.damage().keys.filter((key) => databaseNumberOf(key) === number);
+  }
+
+  /** Recounts run one after the other, because each one adds the differences that it found to the counters. */
+  #recount(lostKeys: readonly Uint8Array[]): Promise<void> {
+    const counted = this.#recounting.then(() => this.#recountAlone(lostKeys));
+    this.#recounting = counted.catch(() => undefined);
+    return counted;
+  }
+
+  async #recountAlone(lostKeys: readonly Uint8Array[]): Promise<void> {
+    const { digest, keys } = this.#context;
+    const books = await this.#books();
+    const areIdsLost = books.sums !== undefined && lostKeys.some((key) => naming.has(kindOf(key)));
+    const onIds = async (ids: readonly string[]) => {
+      if (ids.length > 0) await this.#host.submit((turn) => turn.leaderless?.nameAgain(ids));
+    };
+    const found = await recount({ keys, digest, lostKeys, ...(areIdsLost && { onIds }) }, books);
+    if (lostKeys.length === 0 && books.lost.length > 0) return;
+    for (const lost of found.lostHeads) await this.#noteLost(lost);
+    const isListed = (key: Uint8Array) => kindOf(key) === keyKinds.conflict;
+    const useless = lostKeys.filter((key) => dispensable.has(kindOf(key)) && !isListed(key));
+    const doomed = [...found.strayChanges, ...useless];
+    await this.#listConflicts({
+      ...found,
+      strayConflicts: [...found.strayConflicts, ...lostKeys.filter(isListed)],
+    });
+    await this.#host.submit((turn) => {
+      for (const key of doomed) turn.add({ kind: 'delete', key });
+      for (const { id, sequence } of found.unlisted) {
+        if (turn.head(id)?.sequence === sequence) turn.listAgain(id);
+      }
+      turn.correct(found.correction);
+    });
+  }
+
+  /** Updates the list of conflicts in parts, because a database may have as many conflicts as documents. */
+  async #listConflicts({ strayConflicts, unlistedConflicts }: Recount): Promise<void> {
+    for (let at = 0; at < strayConflicts.length; at += listedTogether) {
+      const strays = strayConflicts.slice(at, at + listedTogether);
+      await this.#host.submit((turn) => {
+        for (const key of strays) turn.add({ kind: 'delete', key });
+      });
+    }
+    for (let at = 0; at < unlistedConflicts.length; at += listedTogether) {
+      const ids = unlistedConflicts.slice(at, at + listedTogether);
+      await this.#host.submit((turn) => {
+        for (const id of ids) turn.listConflictAgain(id);
+      });
+    }
+  }
+
+  /** Reads the counters and starts the scan within a turn. No write is unfinished then, so both show the same moment. */
+  async #books(): Promise<Books> {
+    let books: Books | undefined;
+    await this.#host.submit(() => {
+      // A turn may run again. The scan of the first run must then end.
+      if (books !== undefined) void endScan(books.scan);
+      const lost: Entry[] = [];
+      const { buckets, counters, sums } = this.#host;
+      const scan = scanForRecount(this.#context, lost);
+      books = { counters: counters(), buckets: new Map(buckets), sums: sums(), scan, lost };
+    });
+    return books!;
+  }
+
+  async #noteLost({ bytes, id, leaves }: LostHead): Promise<void> {
+    const { keys, store } = this.#context;
+    const bodies: Revision[] = [];
+    const salvaged = [...this.#salvagedWinner(id, bytes)];
+    const scan = store.scan(keys.bodiesOf(id), {
+      onLost: ({ key }) => bodies.push(bodyKeyParts(key).revision as Revision),
+    });
+    for await (const entries of scan) {
+      for (const { key, value } of entries) {
+        const revision = bodyKeyParts(key).revision as Revision;
+        bodies.push(revision);
+        // Other bodies may belong to revisions that were replaced.
+        if (leaves?.includes(revision) === true)
+          salvaged.push(salvagedRevision({ id, revision }, decodeBody(value)));
+      }
+    }
+    const before = this.#lost.get(id);
+    // In a database that is written by a log, other nodes restore the whole database. So the document counts as given up
+    // here until then.
+    const isGivenUp = before?.isGivenUp ?? this.#context.isLogged === true;
+    this.#lost.set(id, { id, isWhole: true, isGivenUp, leaves: leaves ?? before?.leaves, bodies, salvaged });
+  }
+
+  /**
+   * Recovers the winner from a damaged head. If the damage is only in the history, the winner's id still proves its
+   * content.
+   */
+  #salvagedWinner(id: string, bytes: Uint8Array): readonly ReplicatedRevision[] {
+    for (const end of [bytes.length, bytes.length - sealBytes]) {
+      try {
+        const head = decodeHead(id, bytes.subarray(0, end));
+        const node = nodeOf(head.graph, head.winner);
+        if (node === undefined) continue;
+        const { deleted, parents } = node;
+        const attachmentDigests = head.attachments.map((stub) => [stub.name, stub.blob] as const);
+        const derived = deriveRevision(
+          { parents, deleted, body: head.body, attachmentDigests },
+          this.#context.digest,
+        );
+        if (derived === head.winner)
+          return [salvagedRevision({ id, revision: derived, deleted, parents }, head)];
+      } catch {
+        // Bytes that cannot be decoded have nothing to recover.
+      }
+    }
+    return [];
+  }
+
+  #isReadable(id: string): boolean {
+    const { keys, store } = this.#context;
+    return unlessLost(() => [store.get(keys.ofText(keyKinds.head, id))]) !== undefined;
+  }
+
+  /** Leaves whose body is lost although the head is readable, by document. */
+  async #lostLeaves(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, readonly Revision[]>> {
+    const found = new Map<string, Revision[]>();
+    for (const key of lostKeys.filter((each) => kindOf(each) === keyKinds.body)) {
+      const { id, revision } = bodyKeyParts(key) as { readonly id: string; readonly revision: Revision };
+      if (!this.#isReadable(id)) continue;
+      const isLeafStill = this.#lost.get(id)?.leaves?.includes(revision) === true;
+      if (isLeafStill || (await this.#needsBody(id, revision)))
+        found.set(id, [...(found.get(id) ?? []), revision]);
+    }
+    return found;
+  }
+
+  /** Whether the revision is a leaf that needs its body. Otherwise the body is marked as forgotten, as by a compaction. */
+  #needsBody(id: string, revision: Revision): Promise<boolean> {
+    return this.#host.submit((turn) => {
+      const head = turn.head(id);
+      if (head !== undefined && head.winner !== revision && isLeaf(head.graph, revision)) return true;
+      turn.setBody(id, revision, undefined);
+      if (head === undefined) return false;
+      const graph = markUnstored(head.graph, (node) => node.revision !== revision);
+      if (graph !== head.graph) turn.keepSequence(id, { ...head, graph });
+      return false;
+    });
+  }
+
+  /** Blobs of which the record or a chunk is lost. */
+  #lostBlobs(lostKeys: readonly Uint8Array[]): ReadonlySet<string> {
+    const chunkSets = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk).map(chunkSetOf);
+    const owners = chunkSets
+      .map((chunkSet) => this.#owners.get(chunkSet))
+      .filter((blob) => blob !== undefined);
+    return new Set([...lostKeys.filter((key) => kindOf(key) === keyKinds.blob).map(blobOf), ...owners]);
+  }
+
+  /** Finds the blobs of lost chunks. Lost chunks without a blob are deleted, unless a record of a blob is lost too. */
+  async #ownersOfChunks(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, string>> {
+    const chunks = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk);
+    if (chunks.length === 0) return new Map();
+    const owners = await this.#host.blobs.ownersOf(new Set(chunks.map(chunkSetOf)));
+    const strays = chunks.filter((key) => !owners.has(chunkSetOf(key)));
+    const areRecordsLost = lostKeys.some((key) => kindOf(key) === keyKinds.blob);
+    if (strays.length > 0 && !areRecordsLost)
+      await this.#context.store.commit(strays.map((key) => ({ kind: 'delete', key })));
+    return owners;
+  }
+
+  /** The documents with attachments that have these contents, each with the blobs that it names. */
+  async #namingAny(blobs: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly string[]>> {
+    const naming = new Map<string, readonly string[]>();
+    if (blobs.size === 0) return naming;
+    const { keys, store } = this.#context;
+    const note = (id: string, { attachments }: BodyRecord) => {
+      const named = attachments.map(({ blob }) => blob).filter((blob) => blobs.has(blob));
+      if (named.length > 0) naming.set(id, [...(naming.get(id) ?? []), ...named]);
+    };
+    const onLost = () => {};
+    for await (const entries of store.scan(keys.range(keyKinds.head), { onLost }))
+      for (const { key, value } of entries) note(textOf(key), decodeHeadBody(value));
+    for await (const entries of store.scan(keys.range(keyKinds.body), { onLost }))
+      for (const { key, value } of entries) note(bodyKeyParts(key).id, decodeBody(value));
+    return naming;
+  }
+}
+
+/** All revisions that these copies know: the revisions themselves and their ancestors. */
+export function revisionsIn(copies: readonly Pick<ReplicatedRevision, 'path'>[]): ReadonlySet<string> {
+  return new Set(copies.flatMap(({ path }) => path.ids.map((id, back) => `${path.start - back}-${id}`)));
+}
+
+/**
+ * Makes a revision from a recovered body. Of its history only the parents are known, and sometimes not even these. It
+ * counts as a tombstone when its body is empty, because tombstones mostly are.
+ */
+function salvagedRevision(
+  named: Pick<ReplicatedRevision, 'id' | 'revision' | 'parents'> & { readonly deleted?: boolean },
+  { attachments, body, stamp }: BodyRecord,
+): ReplicatedRevision {
+  const { deleted = body.length <= emptyBytes, parents = [], ...rest } = named;
+  const generation = generationOf(named.revision);
+  const [parent] = parents;
+  const ids = [
+    named.revision,
+    ...(parent !== undefined && generationOf(parent) === generation - 1 ? [parent] : []),
+  ];
+  return {
+    ...rest,
+    body,
+    deleted,
+    stamp,
+    path: { start: generation, ids: ids.map(digestOf) },
+    ...(parents.length > 1 && { parents }),
+    attachments: attachments.map(({ blob, contentType, digest, length, name, revpos }) => {
+      return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
+    }),
+  };
+}
+
+async function endScan(scan: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of scan) return;
+}

@@ -1,0 +1,129 @@
+/** What a compaction forgets, when it is due, and the figures that show what it would free. */
+
+import { describe, expect, it } from 'vitest';
+import { failure } from '../../errors.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import { systemRandom } from '../../runtime/system-random.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import { openDatabases } from '../databases.ts';
+import { bodyValue, openTestDatabase, openTestDatabases, write } from '../test-database.ts';
+
+async function compacted(database: Database): Promise<void> {
+  await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
+}
+
+function historyOf(database: Database, id: string): readonly string[] | undefined {
+  const outcome = database.read(id, { path: true });
+  return outcome.kind === 'found' ? outcome.document.path?.ids : undefined;
+}
+
+async function writeAgainAndAgain(database: Database, id: string, times: number): Promise<string[]> {
+  const revisions: string[] = [];
+  for (let n = 0; n < times; n += 1) revisions.push(await write(database, id, { n }, revisions.at(-1)));
+  return revisions;
+}
+
+describe('a compaction', () => {
+  it('shortens histories that are longer than the limit by now, also without old bodies', async () => {
+    const database = await openTestDatabase();
+    const revisions = await writeAgainAndAgain(database, 'a', 5);
+    database.compact();
+    await compacted(database);
+    expect(historyOf(database, 'a')).toHaveLength(5);
+    await database.setRevisionsLimit(2);
+    database.compact();
+    await compacted(database);
+    expect(historyOf(database, 'a')).toHaveLength(2);
+    expect(bodyValue(database, 'a')).toEqual({ n: 4 });
+    // The oldest known revision is no conflict when it arrives again.
+    const difference = database.revisionsDifference(new Map([['a', revisions]]));
+    expect(difference.get('a')?.missing).toEqual(revisions.slice(0, 3));
+  });
+
+  it('that is asked for while one runs follows it', async () => {
+    const database = await openTestDatabase();
+    const [first] = await writeAgainAndAgain(database, 'a', 2);
+    database.compact();
+    const [other] = await writeAgainAndAgain(database, 'b', 2);
+    database.compact();
+    await compacted(database);
+    expect([bodyValue(database, 'a', first), bodyValue(database, 'b', other)]).toEqual([
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it('that is asked for while one fails follows it', async () => {
+    let isFull = false;
+    const store = createMemoryStore({
+      sync: async () => {
+        if (isFull) throw failure('insufficient_storage');
+      },
+    });
+    const databases = await openDatabases({
+      store,
+      digest: digest128,
+      clock: systemClock,
+      random: systemRandom,
+      node: 'n1',
+      onBackgroundFailure: () => {
+        isFull = false;
+      },
+    });
+    const database = await databases.create('test');
+    const [first] = await writeAgainAndAgain(database, 'a', 2);
+    isFull = true;
+    database.compact();
+    database.compact();
+    await compacted(database);
+    expect(bodyValue(database, 'a', first)).toBeUndefined();
+  });
+
+  it('that was asked for is done by a replica that was killed on it, and once', async () => {
+    const store = createMemoryStore();
+    // In this test, the first life does not end with its store, as it would with its process.
+    const databases = await openDatabases({
+      store,
+      digest: digest128,
+      clock: systemClock,
+      random: systemRandom,
+      node: 'n1',
+      onBackgroundFailure: () => {},
+    });
+    const database = await databases.create('test');
+    const [first] = await writeAgainAndAgain(database, 'a', 2);
+    await database.compactAll();
+    const killed = store.crash();
+    const reopened = (await openTestDatabases(killed)).get('test');
+    expect((await reopened.info()).compactRunning).toBe(true);
+    await compacted(reopened);
+    expect(bodyValue(reopened, 'a', first)).toBeUndefined();
+    const again = (await openTestDatabases(killed.crash())).get('test');
+    expect((await again.info()).compactRunning).toBe(false);
+  });
+});
+
+describe('the sizes of a database', () => {
+  it('tell what a compaction gives back, and count attachments', async () => {
+    const database = await openTestDatabase();
+    const content = async function* () {
+      yield new Uint8Array(5_000);
+    };
+    await database.storeBlob(content(), 10_000);
+    expect((await database.info()).externalBytes).toBe(5_000);
+    const text = 'x'.repeat(10_000);
+    const first = await write(database, 'a', { text });
+    const before = await database.info();
+    expect(before.activeBytes).toBe(before.fileBytes);
+    expect(before.externalBytes).toBeGreaterThan(15_000);
+    await write(database, 'a', { text: `${text}!` }, first);
+    const after = await database.info();
+    expect(after.fileBytes - after.activeBytes).toBeGreaterThan(9_000);
+    database.compact();
+    await compacted(database);
+    const { activeBytes, fileBytes } = await database.info();
+    expect(activeBytes).toBe(fileBytes);
+  });
+});

@@ -1,0 +1,105 @@
+/**
+ * Gives the edits of texts their state for Yjs (document/text/live-text.ts). That can take seconds, and a turn cannot wait. So a turn
+ * does only a little of it. It sends the other edits back like writes that must be judged again, and they return with their states:
+ *
+ *     edit ──► turn: too much ──► a thread makes the state ──► turn: written
+ */
+
+import { mayGetState } from '../../document/text/live-text.ts';
+import type { TercetError } from '../../errors.ts';
+import { doJob, type TextEdit } from '../conflicts/merge-jobs.ts';
+import { inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from '../conflicts/merge-queue.ts';
+import type { DocumentEdit } from '../model.ts';
+import type { Turn } from '../writing/turn.ts';
+import { unjudgedError } from '../writing/unjudged.ts';
+
+/** The weight of the texts that each turn has worked on. */
+const spent = new WeakMap<Turn, number>();
+/** The replaced bodies of the edits that wait are in memory. Beyond this size, further edits wait for the next round. */
+const waitingBytesMax = 16_000_000;
+
+type Made = Uint8Array | TercetError;
+
+/** The states of the edits of one request. */
+export class TextStates {
+  /** The error of an edit whose state could not be made. */
+  refusal: TercetError | undefined;
+  readonly #database: string;
+  /** By the id of the document, the body of the edit, and then everything else that the state depends on. */
+  #made: Map<string, Map<Uint8Array, Map<string, Made>>> | undefined;
+  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: TextEdit }[] = [];
+  #wantedBytes = 0;
+
+  constructor(database: string) {
+    this.#database = database;
+  }
+
+  /** Whether an edit was sent back since the last {@link prepare}. */
+  get areWanted(): boolean {
+    return this.#wanted.length > 0;
+  }
+
+  /** The body with its state, or the error with which the edit leaves the turn. */
+  bodyOf(turn: Turn, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEdit): Made {
+    const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
+    const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
+    if (made !== undefined) return made;
+    const weight = (spent.get(turn) ?? 0) + weightOf(edit);
+    // The texts of a request are written in their order.
+    if (weight <= inPlaceWeightMax && !this.areWanted) {
+      spent.set(turn, weight);
+      return doJob({ name: 'withState', input: edit });
+    }
+    if (this.#wantedBytes < waitingBytesMax) {
+      this.#wanted.push({ id, key, edit });
+      this.#wantedBytes += edit.before?.length ?? 0;
+    }
+    return unjudgedError;
+  }
+
+  /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
+  async prepare(left: readonly string[]): Promise<void> {
+    const all = new Map(
+      left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, Made>>()]),
+    );
+    this.#made = all;
+    this.#wantedBytes = 0;
+    for (const { edit, id, key } of this.#wanted.splice(0)) {
+      const ofDocument = all.get(id);
+      if (ofDocument === undefined) continue;
+      const made = ofDocument.get(edit.edited) ?? new Map<string, Made>();
+      ofDocument.set(edit.edited, made);
+      if (!made.has(key)) made.set(key, await this.#make(edit));
+    }
+  }
+
+  async #make(edit: TextEdit): Promise<Made> {
+    try {
+      const tenant = `database:${this.#database}` as const;
+      return await runJob({
+        tenant,
+        name: 'withState',
+        read: () => ({ input: edit, weight: weightOf(edit) }),
+      });
+    } catch (error) {
+      if (!isBeyondBudget(error)) throw error;
+      this.refusal = error;
+      return error;
+    }
+  }
+}
+
+export function withStates(edits: readonly DocumentEdit[], states: TextStates): readonly DocumentEdit[] {
+  return edits.map((edit) => ({ ...edit, states }));
+}
+
+export function isTextEdit({ always, before, edited }: TextEdit): boolean {
+  return mayGetState(edited, before, always, (body, name) =>
+    Buffer.from(body.buffer, body.byteOffset, body.length).includes(name as Buffer),
+  );
+}
+
+/** One comparison of texts takes half as long as a merge. */
+function weightOf({ before, edited }: TextEdit): number {
+  return ((edited.length + (before?.length ?? 0)) * textWeight) / 2;
+}

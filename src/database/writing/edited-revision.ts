@@ -1,0 +1,187 @@
+/**
+ * Makes the revision of an edit, and finds out whether the same edit was made before.
+ *
+ * A client whose answer was lost may send the same edit again with the same `Idempotency-Key`. A revision's id covers
+ * the key. So the edit makes the same revision at any time and on any node, and an equal edit with another key makes
+ * another one. Therefore no list of keys is needed: the edit was done if the graph has its revision.
+ *
+ *     PUT {"_rev": 1-a, "n": 2}, key K   →  2-b      the answer is lost
+ *     the same again                     →  2-b      it is there: 201, also when 3-c was made from it meanwhile
+ *     the same, key L                    →  2-d      1-a is no leaf any more: 409
+ *
+ * What this cannot tell: an edit whose revision was stemmed or purged looks new. If it names its base, it is refused as
+ * a conflict.
+ */
+
+import type { AttachmentStub } from '../../document/document.ts';
+import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { deriveRevision, generationMax, generationOf } from '../../document/graph/revision.ts';
+import { nodeOf } from '../../document/graph/revision-graph.ts';
+import { latestLeavesOf } from '../../document/graph/revision-path.ts';
+import { failure, TercetError } from '../../errors.ts';
+import { doJob } from '../conflicts/merge-jobs.ts';
+import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
+import type { BodyRecord, Head } from '../storage/records.ts';
+import { isTextEdit } from '../text/text-states.ts';
+import type { Turn } from './turn.ts';
+import { unjudgedError } from './unjudged.ts';
+
+/** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
+const RESURRECTIONS_MAX = 16;
+
+interface EditOver {
+  readonly edit: DocumentEdit;
+  readonly base: Revision | undefined;
+}
+
+export interface EditSettings {
+  readonly digest: Digest;
+  /** See DatabaseSettings. */
+  readonly mergesText?: boolean | undefined;
+}
+
+export type EditedRevision =
+  | {
+      readonly kind: 'made';
+      readonly revision: Revision;
+      readonly parents: readonly Revision[];
+      readonly stubs: readonly AttachmentStub[];
+      /** The body of the edit. The state of a text that people edit together is kept in it. */
+      readonly body: Uint8Array;
+    }
+  | { readonly kind: 'failed'; readonly error: TercetError };
+
+/** @param edit is made over `base`, which is in the graph of `head` */
+export function editedRevision(
+  turn: Turn,
+  head: Head | undefined,
+  { edit, base }: EditOver,
+  { digest, mergesText = false }: EditSettings,
+): EditedRevision {
+  const generation = base === undefined ? 1 : generationOf(base) + 1;
+  if (generation > generationMax) return { kind: 'failed', error: lastGeneration() };
+  const before = head !== undefined && base !== undefined ? recordOf(turn, head, base) : undefined;
+  const others = edit.sides?.filter((side) => side !== base) ?? [];
+  const attachments = settleAttachments(turn, edit.attachments, generation, (wanted) => {
+    const { digest, name, revpos } = wanted;
+    // A stub with another `revpos` belongs to a document that had another attachment under this name.
+    const kept = before?.attachments.find(
+      (stub) => stub.name === name && (revpos === undefined || stub.revpos === revpos),
+    );
+    if (head === undefined || others.length === 0 || (kept !== undefined && kept.digest === digest))
+      return kept;
+    return ofAnotherSide(turn, head, { others, generation }, wanted) ?? kept;
+  });
+  if (attachments.kind === 'missing') return { kind: 'failed', error: missingStub(attachments.stub) };
+  const { stubs } = attachments;
+  const parents = base === undefined ? [] : [base, ...others];
+  const { deleted, idempotencyKey } = edit;
+  // An edit with a key makes the same revision on every node.
+  const writer = mergesText ? `${base} ${idempotencyKey ?? turn.node}` : undefined;
+  const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
+  const body =
+    deleted || !isTextEdit(text)
+      ? edit.body
+      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ?? doJob({ name: 'withState', input: text }));
+  if (body instanceof TercetError) return { kind: 'failed', error: body };
+  const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
+  const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  return { kind: 'made', revision, parents, stubs, body };
+}
+
+/** An attachment that a merge takes from another side than its base. It is new on the base's branch. */
+function ofAnotherSide(
+  turn: Turn,
+  head: Head,
+  { generation, others }: { readonly others: readonly Revision[]; readonly generation: number },
+  { digest, name }: KeptAttachment,
+): AttachmentStub | undefined {
+  for (const side of others) {
+    const stub = recordOf(turn, head, side)?.attachments.find((each) => each.name === name);
+    if (stub !== undefined && (digest === undefined || stub.digest === digest))
+      return { ...stub, revpos: generation };
+  }
+  return undefined;
+}
+
+/** The answer for an edit that was done before. Undefined when it was not, or when it has no key. */
+export function repeatedEdit(
+  turn: Turn,
+  head: Head,
+  edit: DocumentEdit,
+  settings: EditSettings,
+): EditOutcome | undefined {
+  if (edit.idempotencyKey === undefined) return undefined;
+  const { graph } = head;
+  for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
+    if (base !== undefined && nodeOf(graph, base) === undefined) continue;
+    const made = editedRevision(turn, head, { edit, base }, settings);
+    if (made.kind === 'failed' && made.error === unjudgedError) return { ...made, id: edit.id };
+    if (made.kind === 'failed' || nodeOf(graph, made.revision) === undefined) continue;
+    const { revision } = made;
+    const lives = latestLeavesOf(graph, revision).some(
+      (leaf) => !leaf.deleted || leaf.revision === head.winner,
+    );
+    // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but not
+    // in the present document.
+    if (!lives) return { kind: 'failed', id: edit.id, error: failure('conflict') };
+    return { kind: 'written', id: edit.id, revision };
+  }
+  return undefined;
+}
+
+/** The possible bases of a write without `_rev`: none, or a tombstone that has a child. */
+function basesOfCreation({ graph }: Head): readonly (Revision | undefined)[] {
+  const bases = new Set<Revision | undefined>([undefined]);
+  for (const { parents } of graph.nodes) {
+    const [parent] = parents;
+    if (parent !== undefined && nodeOf(graph, parent)?.deleted === true) bases.add(parent);
+    if (bases.size > RESURRECTIONS_MAX) break;
+  }
+  return [...bases];
+}
+
+/** The attachments and body of a revision; undefined when only its id is known. */
+export function recordOf(turn: Turn, head: Head, revision: Revision): BodyRecord | undefined {
+  if (revision === head.winner) return head;
+  return nodeOf(head.graph, revision)?.stored === true ? turn.body(head.id, revision) : undefined;
+}
+
+export type SettledAttachments =
+  | { readonly kind: 'settled'; readonly stubs: readonly AttachmentStub[] }
+  | { readonly kind: 'missing'; readonly stub: Pick<KeptAttachment, 'name' | 'revpos'> };
+
+/** @param find returns an attachment of an earlier revision */
+export function settleAttachments(
+  turn: Turn,
+  edits: readonly AttachmentEdit[],
+  generation: number,
+  find: (stub: KeptAttachment) => AttachmentStub | undefined,
+): SettledAttachments {
+  const stubs: AttachmentStub[] = [];
+  for (const edit of edits) {
+    const stub = edit.kind === 'keep' ? find(edit) : storedStub(edit, generation);
+    if (stub === undefined || !turn.willNameBlob(stub.blob)) return { kind: 'missing', stub: edit };
+    stubs.push(stub);
+  }
+  // The revision's digest covers the attachments, so their order must not depend on the writer.
+  stubs.sort((a, b) => (a.name < b.name ? -1 : 1));
+  return { kind: 'settled', stubs };
+}
+
+function storedStub(edit: Extract<AttachmentEdit, { kind: 'stored' }>, generation: number): AttachmentStub {
+  const { name, contentType, blob } = edit;
+  return { name, contentType, ...blob, revpos: edit.revpos ?? generation };
+}
+
+export function missingStub({ name, revpos }: Pick<KeptAttachment, 'name' | 'revpos'>): TercetError {
+  const which = revpos === undefined ? '' : ` with revpos ${revpos}`;
+  return failure(
+    'missing_stub',
+    `Invalid attachment stub: no earlier revision here has the attachment "${name}"${which}.`,
+  );
+}
+
+function lastGeneration(): TercetError {
+  return failure('bad_request', 'The revision has the highest generation there is.');
+}

@@ -1,0 +1,64 @@
+/**
+ * Cuts lists of writes by what they cost. Their number says little: a write takes time for each revision and attachment that
+ * its document has, and only the turn that reads the document finds that out.
+ *
+ * The unit is the time to read and store one revision of a graph, about a microsecond. It is counted, not measured, so the same
+ * writes are always cut alike.
+ */
+
+import { onceBegun } from '../../errors.ts';
+import type { Turn } from './turn.ts';
+
+/** A turn takes no further task after this cost, and a task no further write. */
+export const turnCostMax = 16_000;
+
+export const costOf = {
+  /** Looking at a document, or changing it, however small it is. */
+  document: 8,
+  attachment: 8,
+  byte: 1 / 400,
+  /** A revision of a graph that is read and stored, or of a path that arrives. */
+  revision: 1,
+  /** A revision of a graph that is in memory already and changes once more. */
+  passedRevision: 1 / 12,
+  /** A revision of a graph whose leaves have to be found anew. */
+  comparedRevision: 1 / 2,
+} as const;
+
+/**
+ * Gives items until the work on them has filled a turn, and at least one. The caller works on each before it takes the next.
+ * @param belongsTo whether an item must be in the same turn as the one before it
+ */
+export function* whileRoom<Item>(
+  turn: Turn,
+  items: Iterable<Item>,
+  belongsTo?: (item: Item, before: Item) => boolean,
+): Generator<Item> {
+  const full = turn.cost + turnCostMax;
+  let before: Item | undefined;
+  for (const item of items) {
+    if (before !== undefined && turn.cost >= full && belongsTo?.(item, before) !== true) return;
+    before = item;
+    yield item;
+  }
+}
+
+/**
+ * Works through items in as many turns as they need, in their order.
+ * @param takeSome works on the first items of the rest, and resolves with one result for each of these
+ */
+export async function inTurns<Item, Result>(
+  items: readonly Item[],
+  takeSome: (rest: readonly Item[]) => Promise<readonly Result[]>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  try {
+    do {
+      const rest = items.slice(results.length, results.length + turnCostMax / costOf.document);
+      for (const result of await takeSome(rest)) results.push(result);
+    } while (results.length < items.length);
+  } catch (cause) {
+    throw results.length > 0 ? onceBegun(cause) : cause;
+  }
+  return results;
+}

@@ -1,0 +1,20 @@
+/**
+ * The outcome of a write that must be judged first, or again, or whose text needs its state first (text-states.ts).
+ * {@link Validation} writes it again, so clients do not see this outcome.
+ */
+
+import { failure } from '../../errors.ts';
+import type { EditOutcome } from '../model.ts';
+
+export const unjudgedError = failure(
+  'service_unavailable',
+  'The functions that decide on writes have changed meanwhile; try again.',
+);
+
+export function unjudged(id: string): EditOutcome {
+  return { kind: 'failed', id, error: unjudgedError };
+}
+
+export function isUnjudged(outcome: EditOutcome): boolean {
+  return outcome.kind === 'failed' && outcome.error === unjudgedError;
+}
