@@ -30,7 +30,7 @@ import { InProcessClients, type InProcessFetch } from './http/server/in-process.
 import { definitionsInUse } from './http/views/design-views.ts';
 import { NodeIndexes } from './indexes/indexes.ts';
 import { openReplicas } from './leaderless/open-replicas.ts';
-import { OwnersUpkeep } from './leaderless/owners-upkeep.ts';
+import { OwnersUpkeep } from './leaderless/owners/owners-upkeep.ts';
 import { Replicas } from './leaderless/replicas.ts';
 import { NodeGroups } from './log/group/node-groups.ts';
 import { diskOf, nodeIdOf } from './log/group/node-id.ts';

@@ -1,10 +1,10 @@
 /**
- * Answers the questions of a simulated replica's peers, as leaderless/peer-desk.ts and leaderless/replica-server.ts do in
+ * Answers the questions of a simulated replica's peers, as leaderless/messages/peer-desk.ts and leaderless/messages/replica-server.ts do in
  * production.
  */
 
 import { answerOf, nodesOf } from '../../src/leaderless/core/anti-entropy.ts';
-import type { HeldDocument } from '../../src/leaderless/revision-codec.ts';
+import type { HeldDocument } from '../../src/leaderless/messages/revision-codec.ts';
 import { digest128 } from '../digest.ts';
 import type { HintDesk } from './hint-desk.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';

@@ -92,7 +92,7 @@ export class EntropyDesk {
     });
   }
 
-  /** Fills a replica that lost its disk, or took another's place, as leaderless/rejoining.ts does. */
+  /** Fills a replica that lost its disk, or took another's place, as leaderless/anti-entropy/rejoining.ts does. */
   #fill(peer: string, done: () => void): void {
     const { note, self, settings } = this.#process;
     const set = replicaSetOf(this.#process)!;

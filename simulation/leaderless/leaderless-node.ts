@@ -13,8 +13,8 @@ import { detectorDefaults } from '../../src/leaderless/core/failure-detector.ts'
 import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { hindranceOf } from '../../src/leaderless/core/replacing.ts';
-import { Liveness } from '../../src/leaderless/liveness.ts';
-import { ReplicaSets } from '../../src/leaderless/replica-sets.ts';
+import { Liveness } from '../../src/leaderless/owners/liveness.ts';
+import { ReplicaSets } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { OwnerReplacement } from '../../src/services/services.ts';
 import type { Entry } from '../../src/store/store.ts';

@@ -7,7 +7,7 @@ import type { NamedRevisions } from '../../src/leaderless/core/bucket-entries.ts
 import type { Grave } from '../../src/leaderless/core/graves.ts';
 import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { HeldDocument } from '../../src/leaderless/revision-codec.ts';
+import type { HeldDocument } from '../../src/leaderless/messages/revision-codec.ts';
 import type { GroupEntry } from './group.ts';
 
 /** A revision as replicas send it. Its body is a unique number, which identifies its write. */

@@ -1,8 +1,8 @@
 /** The data that the parts of one life of a simulated replica share. */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { Liveness } from '../../src/leaderless/liveness.ts';
-import type { OwnedDatabase, ReplicaSet, ReplicaSets } from '../../src/leaderless/replica-sets.ts';
+import type { Liveness } from '../../src/leaderless/owners/liveness.ts';
+import type { OwnedDatabase, ReplicaSet, ReplicaSets } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { SeededRandom } from '../random.ts';

@@ -5,7 +5,7 @@ import {
   isReadHere,
   ReadRound,
   type ReadRoundPorts,
-} from '../../src/leaderless/read-round.ts';
+} from '../../src/leaderless/quorums/read-round.ts';
 import type { AnswerDesk } from './answer-desk.ts';
 import type { ReadAnswer, ReadRequest, ToldRevision } from './messages.ts';
 import { type Process, replicaSetOf, type SimulatedDatabase } from './process.ts';

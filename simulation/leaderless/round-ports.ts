@@ -1,14 +1,14 @@
 /**
- * Connects the production code of reads and writes to the simulated node, as src/leaderless/round-ports.ts does on a real one.
+ * Connects the production code of reads and writes to the simulated node, as src/leaderless/quorums/round-ports.ts does on a real one.
  */
 
-import type { Reply } from '../../src/leaderless/call-batches.ts';
 import { graveOf, tombstonesGraph } from '../../src/leaderless/core/graves.ts';
 import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
-import type { DeliveryOutcome, SendParcel } from '../../src/leaderless/delivery.ts';
-import type { ReadRoundPorts } from '../../src/leaderless/read-round.ts';
-import type { ToldDocument } from '../../src/leaderless/revision-codec.ts';
-import type { WriteRoundPorts } from '../../src/leaderless/write-round.ts';
+import type { Reply } from '../../src/leaderless/messages/call-batches.ts';
+import type { DeliveryOutcome, SendParcel } from '../../src/leaderless/messages/delivery.ts';
+import type { ToldDocument } from '../../src/leaderless/messages/revision-codec.ts';
+import type { ReadRoundPorts } from '../../src/leaderless/quorums/read-round.ts';
+import type { WriteRoundPorts } from '../../src/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
 import type { AnswerDesk } from './answer-desk.ts';
 import type { HintDesk } from './hint-desk.ts';

@@ -1,4 +1,4 @@
-/** Coordinates writes of a simulated replica, like src/leaderless/quorum-writes.ts and the database's turn in production. */
+/** Coordinates writes of a simulated replica, like src/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
 
 import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
 import { isLeaf, nodeOf, winnerOf } from '../../src/document/graph/revision-graph.ts';
@@ -6,7 +6,7 @@ import { pathOf } from '../../src/document/graph/revision-path.ts';
 import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
 import { nextStampTime, type StampTime } from '../../src/document/stamp.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { WriteRound, type WriteRoundPorts } from '../../src/leaderless/write-round.ts';
+import { WriteRound, type WriteRoundPorts } from '../../src/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
 import type { HintDesk } from './hint-desk.ts';
 import type { ToldRevision, WriteAnswer, WriteRequest } from './messages.ts';

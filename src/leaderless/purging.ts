@@ -9,8 +9,8 @@ import { failure } from '../errors.ts';
 import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { Liveness } from './liveness.ts';
-import { decodeAnswer, encodeQuestion } from './questions.ts';
+import { decodeAnswer, encodeQuestion } from './messages/questions.ts';
+import type { Liveness } from './owners/liveness.ts';
 
 export interface Purging {
   readonly identity: string;

@@ -21,20 +21,26 @@ import type {
 } from '../services/leaderless-services.ts';
 import type { ActiveTask, OwnerReplacement } from '../services/services.ts';
 import type { Strategy } from '../services/strategy.ts';
-import type { AntiEntropy } from './anti-entropy.ts';
-import { copiesFromOwners } from './copies.ts';
+import type { AntiEntropy } from './anti-entropy/anti-entropy.ts';
+import { copiesFromOwners } from './anti-entropy/copies.ts';
+import type { Rejoining } from './anti-entropy/rejoining.ts';
 import { settingsOfRequest } from './core/presets.ts';
 import { hindranceOf } from './core/replacing.ts';
-import type { HintStore } from './hint-store.ts';
+import type { HintStore } from './hints/hint-store.ts';
+import { type ReplicaSet, ReplicaSets, type ReplicaSetsOptions } from './owners/replica-sets.ts';
+import {
+  phiShownMax,
+  replicaStandings,
+  replicaStatuses,
+  shownFill,
+  shownTask,
+} from './owners/replica-status.ts';
 import { purgeEverywhere } from './purging.ts';
-import { quorumRead } from './quorum-reads.ts';
-import { QuorumWrites, type QuorumWritesContext } from './quorum-writes.ts';
-import { isReadHere, type ReadRoundPorts } from './read-round.ts';
-import type { Rejoining } from './rejoining.ts';
-import { type ReplicaSet, ReplicaSets, type ReplicaSetsOptions } from './replica-sets.ts';
-import { phiShownMax, replicaStandings, replicaStatuses, shownFill, shownTask } from './replica-status.ts';
-import { type RoundParts, readRoundPorts, writeRoundPorts } from './round-ports.ts';
-import type { WriteRoundPorts } from './write-round.ts';
+import { quorumRead } from './quorums/quorum-reads.ts';
+import { QuorumWrites, type QuorumWritesContext } from './quorums/quorum-writes.ts';
+import { isReadHere, type ReadRoundPorts } from './quorums/read-round.ts';
+import { type RoundParts, readRoundPorts, writeRoundPorts } from './quorums/round-ports.ts';
+import type { WriteRoundPorts } from './quorums/write-round.ts';
 
 /** The parts that exist once everything is open. */
 export interface ReplicasParts extends RoundParts {

@@ -45,25 +45,25 @@ export const messages = {
   dropQuestion: { kind: 46, form: 'request', by: 'cluster/wholeness/drops.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
-  replicaInsert: { kind: 48, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaInsert: { kind: 48, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for digests of documents. */
-  replicaDigests: { kind: 49, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaDigests: { kind: 49, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for all leaves of documents. */
-  replicaDocuments: { kind: 50, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaDocuments: { kind: 50, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
-  replicaQuestion: { kind: 51, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaQuestion: { kind: 51, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A chunk of an attachment's content. */
-  replicaContent: { kind: 52, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaContent: { kind: 52, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A sign of life, for the failure detector. */
   replicaHeartbeat: { kind: 53, form: 'notice', by: 'leaderless/open-replicas.ts' },
   /** A question of a round of anti-entropy. */
-  replicaCompare: { kind: 54, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaCompare: { kind: 54, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
-  replicaRead: { kind: 55, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaRead: { kind: 55, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for a part of a document that does not fit into one frame. */
-  replicaPart: { kind: 56, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaPart: { kind: 56, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
   /** A question whether the hash trees of many databases have these roots. */
-  replicaRoots: { kind: 57, form: 'request', by: 'leaderless/peer-desk.ts' },
+  replicaRoots: { kind: 57, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', by: 'multi-leader/roaming-clients.ts' },

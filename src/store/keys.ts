@@ -13,7 +13,7 @@
  *   S                          the stage of a node that is being filled: see cluster/wholeness/stage.ts
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
  *   W                          written settings, while `_users` is deleted: see database/settings-document.ts
- *   H owner* number            what a replica that did not answer has to be told: see leaderless/hint-store.ts
+ *   H owner* number            what a replica that did not answer has to be told: see leaderless/hints/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
  *     s                          settings: security, limits (JSON)

@@ -2,8 +2,8 @@
 
 import type { DocumentEdit } from '../database/model.ts';
 import { TercetError } from '../errors.ts';
-import { decodeVerdicts } from '../leaderless/answer-codec.ts';
-import { decodeInserts } from '../leaderless/revision-codec.ts';
+import { decodeVerdicts } from '../leaderless/messages/answer-codec.ts';
+import { decodeInserts } from '../leaderless/messages/revision-codec.ts';
 import { type DatabaseRef, decodeCommand } from '../log/catalog/commands.ts';
 import { decodeLetter } from '../log/group/codec.ts';
 import { addressed } from '../log/group/node-groups.ts';

@@ -1,0 +1,19 @@
+import { afterEach, expect, test, vi } from 'vitest';
+import { closeReplicaNodes, startReplicas } from '../test-replicas.ts';
+import { answerComparison } from './comparison.ts';
+
+afterEach(closeReplicaNodes);
+
+test('reads the buckets of a question side by side', async () => {
+  const { database } = (await startReplicas(1))[0]!;
+  const read = vi.spyOn(database.leaderless!.tree, 'entries');
+  const begunAtFirstEnd = new Promise((resolve) => {
+    read.mockImplementationOnce(async () => {
+      await new Promise(setImmediate);
+      resolve(read.mock.calls.length);
+      return [];
+    });
+  });
+  await answerComparison({ database }, { kind: 'buckets', buckets: [1, 2, 3], marks: [] });
+  expect(await begunAtFirstEnd).toBe(3);
+});

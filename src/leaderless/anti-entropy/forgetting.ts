@@ -1,0 +1,121 @@
+/**
+ * Forgets tombstones that are no longer needed, after a successful round of anti-entropy. The core
+ * (leaderless/core/tombstones.ts) chooses them. Each replica forgets by itself: graves keep the replicas equal.
+ *
+ * Registered checkpoints are all local documents in which a reader notes its place in this replica's feed. A deletion that a
+ * client replicated to this node has no time, so its tombstone stays.
+ *
+ * The places of other owners are kept in memory only: after a restart a comparison has to find them again.
+ */
+
+import type { Database } from '../../database/database.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { type Checkpoint, horizonOf, nextLookMs, oldTombstones } from '../core/tombstones.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+
+interface Known {
+  /** By owner: the place in this node's feed up to which that owner has everything. */
+  readonly owners: Map<string, number>;
+  readonly checkpoints: Map<string, Checkpoint>;
+  /** No tombstone before this place is left to forget. */
+  scanned: number;
+}
+
+/** Entries of a feed that are looked at after one round. */
+const entriesPerRound = 10_000;
+
+export class Forgetting {
+  readonly #self: string;
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #known = new WeakMap<Database, Known>();
+  /** By name: the wall-clock time at which a database may have tombstones to forget, even if nobody uses it until then. */
+  readonly #dueAtMs = new Map<string, number>();
+  #firstDueAtMs = Number.POSITIVE_INFINITY;
+
+  constructor(self: string, clock: Pick<Clock, 'now'>) {
+    this.#self = self;
+    this.#clock = clock;
+  }
+
+  /** Notes that `peer` has everything up to `place` of this feed. Resolves with the number of documents that were forgotten. */
+  async compared(set: ReplicaSet, peer: string, place: number): Promise<number> {
+    const { database } = set;
+    if (database.tombstoneCount() === 0 && !this.#known.has(database)) return 0;
+    const known = this.#known.get(database) ?? { owners: new Map(), checkpoints: new Map(), scanned: 0 };
+    this.#known.set(database, known);
+    // Rounds may end in another order than they began.
+    known.owners.set(peer, Math.max(place, known.owners.get(peer) ?? 0));
+    return set.isOwner && set.isWhole ? this.#forget(set, known) : 0;
+  }
+
+  /** The names of the databases whose time has come. Each is named once, and needs a round. */
+  takeDue(): readonly string[] {
+    const nowMs = this.#clock.now();
+    if (nowMs < this.#firstDueAtMs) return [];
+    const due: string[] = [];
+    this.#firstDueAtMs = Number.POSITIVE_INFINITY;
+    for (const [name, atMs] of this.#dueAtMs) {
+      if (atMs <= nowMs) due.push(name);
+      else this.#firstDueAtMs = Math.min(this.#firstDueAtMs, atMs);
+    }
+    for (const name of due) this.#dueAtMs.delete(name);
+    return due;
+  }
+
+  #lookAgainAt({ name }: Database, atMs: number): void {
+    if (atMs < (this.#dueAtMs.get(name) ?? Number.POSITIVE_INFINITY)) this.#dueAtMs.set(name, atMs);
+    this.#firstDueAtMs = Math.min(this.#firstDueAtMs, atMs);
+  }
+
+  async #forget({ database, owners, settings }: ReplicaSet, known: Known): Promise<number> {
+    const times = { nowMs: this.#clock.now(), horizonMs: settings.tombstoneHorizonMs };
+    const sequence = database.place;
+    const compared = owners.filter((owner) => owner !== this.#self).map((owner) => known.owners.get(owner));
+    const checkpoints = await this.#checkpoints(database, known);
+    const through = horizonOf({ sequence, owners: compared, checkpoints, ...times });
+    const behind = checkpoints.filter((checkpoint) => checkpoint.through < sequence);
+    this.#lookAgainAt(
+      database,
+      nextLookMs(
+        behind.map(({ movedAtMs }) => movedAtMs),
+        times,
+      ),
+    );
+    if (through <= known.scanned || database.leaderless === undefined) return 0;
+    const query = { after: known.scanned, through, limit: entriesPerRound };
+    const found = await database.leaderless.tombstones(query);
+    const old = oldTombstones(found, times);
+    const isUnfinished = old.through === found.through && found.through < through;
+    const deletionsMs = found.dead.flatMap(({ deletedAtMs }) => deletedAtMs ?? []);
+    this.#lookAgainAt(database, isUnfinished ? times.nowMs : nextLookMs(deletionsMs, times));
+    const forgotten = await database.leaderless.forgetTombstones(
+      new Map(old.due.map(({ id, leaves }) => [id, leaves])),
+    );
+    known.scanned = old.through;
+    return forgotten.length;
+  }
+
+  /** Movement of checkpoints is watched only while this node runs, so after a restart each counts as moved just now. */
+  async #checkpoints(database: Database, known: Known): Promise<readonly Checkpoint[]> {
+    const present = new Map<string, Checkpoint>();
+    for await (const documents of database.localDocuments({})) {
+      for (const { body, id } of documents) {
+        const through = placeIn(body, database);
+        if (through === undefined) continue;
+        const before = known.checkpoints.get(id);
+        const moved = { through, movedAtMs: this.#clock.now() };
+        present.set(id, before?.through === through ? before : moved);
+      }
+    }
+    known.checkpoints.clear();
+    for (const [id, checkpoint] of present) known.checkpoints.set(id, checkpoint);
+    return [...present.values()];
+  }
+}
+
+/** Reads the formats of CouchDB's replicator and of PouchDB. Undefined: the document is no checkpoint of this feed. */
+function placeIn(body: Uint8Array, database: Database): number | undefined {
+  const { last_seq, source_last_seq } = JSON.parse(Buffer.from(body).toString()) as Record<string, unknown>;
+  const said = source_last_seq ?? last_seq;
+  return typeof said === 'string' ? database.readThrough(said) : undefined;
+}

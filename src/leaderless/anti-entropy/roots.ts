@@ -1,0 +1,119 @@
+/**
+ * The first question of a round of anti-entropy: is the root of the other replica's hash tree the same as this one? For most
+ * databases that is the whole round, so the questions about many of them share a frame.
+ *
+ *   question   for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the asker had that root
+ *   answer     for each database: u8 1 if the roots are equal, otherwise 0
+ */
+
+import type { Database } from '../../database/database.ts';
+import { TercetError } from '../../errors.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { messages } from '../../peers/messages.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { sumBytes } from '../core/hash-buckets.ts';
+import { CallBatches } from '../messages/call-batches.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+
+interface ToldRoot {
+  readonly identity: string;
+  readonly root: string;
+  readonly sequence: string;
+}
+
+type RootOutcome =
+  | { readonly kind: 'equal'; readonly comparedBytes: number }
+  | { readonly kind: 'may_differ' }
+  | { readonly kind: 'unanswered'; readonly reason: string };
+
+interface RootsContext {
+  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const answerMsMax = 15_000;
+
+export class Roots {
+  readonly #batches: CallBatches<ToldRoot, boolean>;
+
+  constructor({ clock, onDefect, transport }: RootsContext) {
+    this.#batches = new CallBatches({
+      send: (peer, roots) => askRoots(transport, peer, roots),
+      bytesOf,
+      gather: 'turn',
+      now: () => clock.monotonic(),
+      onReply: () => {},
+      onDefect,
+    });
+  }
+
+  /** Compares the root that the replica has at the call. */
+  compare({ database, identity }: ReplicaSet, peer: string): Promise<RootOutcome> {
+    const told = { identity, root: rootOf(database), sequence: database.currentSequence() };
+    return new Promise((resolve) => {
+      this.#batches.ask(peer, [told], (reply) => {
+        if (reply.kind === 'unanswered') resolve(reply);
+        else
+          resolve(
+            reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(told) + 1 } : { kind: 'may_differ' },
+          );
+      });
+    });
+  }
+}
+
+async function askRoots(
+  transport: RootsContext['transport'],
+  peer: string,
+  roots: readonly ToldRoot[],
+): Promise<readonly boolean[]> {
+  const writer = new ByteWriter(roots.reduce((sum, told) => sum + bytesOf(told), 0));
+  for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
+  try {
+    const answer = await transport.request(peer, messages.replicaRoots.kind, writer.written(), {
+      timeoutMs: answerMsMax,
+    });
+    return Array.from(answer, (byte) => byte === 1);
+  } catch (error) {
+    // A node of an earlier release refuses the question. It compares each database in a round of its own.
+    if (error instanceof PeerRequestError && error.kind === 'refused') return roots.map(() => false);
+    throw error;
+  }
+}
+
+/** Answers the question of another node. @throws GarbageError */
+export async function answerRoots(
+  bytes: Uint8Array,
+  databaseOf: (identity: string) => Database | undefined,
+): Promise<Uint8Array> {
+  const reader = new ByteReader(bytes);
+  const roots: ToldRoot[] = [];
+  while (!reader.isAtEnd)
+    roots.push({ identity: reader.utf8(), root: reader.hex(sumBytes), sequence: reader.utf8() });
+  const answers = await Promise.all(roots.map((told) => confirm(databaseOf(told.identity), told)));
+  return Uint8Array.from(answers, Number);
+}
+
+/** Whether the roots are equal. Readers of this replica's feed can then continue in that of the asker. */
+async function confirm(database: Database | undefined, { root, sequence }: ToldRoot): Promise<boolean> {
+  if (database === undefined || rootOf(database) !== root) return false;
+  try {
+    await database.hasCaughtUpWith(sequence);
+    return true;
+  } catch (error) {
+    // The database is being deleted or replaced. The round that follows reports what has become of it.
+    if (error instanceof TercetError) return false;
+    throw error;
+  }
+}
+
+function rootOf({ leaderless }: Database): string {
+  return leaderless!.tree.sums(0, [0])[0]!;
+}
+
+function bytesOf({ identity, sequence }: ToldRoot): number {
+  return 4 + sumBytes + Buffer.byteLength(identity) + Buffer.byteLength(sequence);
+}

@@ -1,0 +1,100 @@
+/**
+ * A document whose leaves do not fit into one frame is sent in parts. Each part has its own question:
+ *
+ *   n1  what do you have of c1?        ─► n2: it comes in parts
+ *   n1  c1; I know no leaf             ─► n2: its leaves are a b c; here are a b
+ *   n1  c1; I know a and b             ─► n2: its leaves are a b d; here is d, and that was the last
+ *
+ * The document may change meanwhile. Only the leaves that the last answer names count: here d has superseded c, so c is no
+ * leaf.
+ *
+ *   question  utf8 identity │ utf8 id │ u8 1: for a read │ leaves that the asker knows: utf8 each
+ *   answer    u8 0: it is not here; 1: more parts follow; 2: the last part │ u32 leaves: utf8 each │ documents of a
+ *             revision each, as revision-codec.ts writes them
+ */
+
+import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { GarbageError } from '../../peers/peer-frames.ts';
+import type { DocumentName } from './answer-codec.ts';
+import { decodeDocuments, encodeDocuments, type HeldDocument } from './revision-codec.ts';
+
+export interface PartQuestion extends DocumentName {
+  /** Only a replica that may count for a read answers such a question. */
+  readonly isRead: boolean;
+  readonly known: readonly Revision[];
+}
+
+export interface DocumentPart {
+  readonly isLast: boolean;
+  /** All leaves of the document. */
+  readonly leaves: readonly Revision[];
+  /** Some of the leaves that the asker does not know. */
+  readonly revisions: readonly WholeRevision[];
+}
+
+/** @throws GarbageError, and all errors of `ask` */
+export async function gatherParts(
+  ask: (known: readonly Revision[]) => Promise<DocumentPart | 'no_database'>,
+): Promise<HeldDocument | 'no_database'> {
+  const gathered = new Map<Revision, WholeRevision>();
+  for (;;) {
+    const before = gathered.size;
+    const part = await ask([...gathered.keys()]);
+    if (part === 'no_database') return part;
+    for (const revision of part.revisions) gathered.set(revision.revision, revision);
+    if (part.isLast) return { revisions: part.leaves.flatMap((leaf) => gathered.get(leaf) ?? []), grave: [] };
+    if (gathered.size === before) throw new GarbageError('a part of a document with nothing in it');
+  }
+}
+
+export function encodePartQuestion({ id, identity, isRead, known }: PartQuestion): Uint8Array {
+  const writer = new ByteWriter(8 + 3 * (identity.length + id.length) + bytesOfNames(known));
+  writer
+    .utf8(identity)
+    .utf8(id)
+    .u8(isRead ? 1 : 0);
+  for (const revision of known) writer.utf8(revision);
+  return writer.written();
+}
+
+/** @throws GarbageError */
+export function decodePartQuestion(bytes: Uint8Array): PartQuestion {
+  const reader = new ByteReader(bytes);
+  const [identity, id, isRead] = [reader.utf8(), reader.utf8(), reader.u8() === 1];
+  const known: Revision[] = [];
+  while (!reader.isAtEnd) known.push(reader.utf8() as Revision);
+  return { identity, id, isRead, known };
+}
+
+export function encodePart(part: DocumentPart | 'no_database'): Uint8Array {
+  if (part === 'no_database') return Uint8Array.of(notHere);
+  const { isLast, leaves, revisions } = part;
+  const held = encodeDocuments(revisions.map((revision) => ({ revisions: [revision], grave: [] })));
+  const writer = new ByteWriter(5 + bytesOfNames(leaves) + held.length);
+  writer.u8(isLast ? last : more).u32(leaves.length);
+  for (const leaf of leaves) writer.utf8(leaf);
+  return writer.bytes(held).written();
+}
+
+/** @throws GarbageError */
+export function decodePart(bytes: Uint8Array): DocumentPart | 'no_database' {
+  const reader = new ByteReader(bytes);
+  const code = reader.u8();
+  if (code === notHere) return 'no_database';
+  const leaves: Revision[] = [];
+  for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as Revision);
+  const revisions = decodeDocuments(reader.rest()).flatMap((told) =>
+    typeof told === 'string' ? [] : told.revisions,
+  );
+  return { isLast: code === last, leaves, revisions };
+}
+
+const notHere = 0;
+const more = 1;
+const last = 2;
+
+function bytesOfNames(revisions: readonly Revision[]): number {
+  return revisions.reduce((sum, { length }) => sum + 2 + 3 * length, 0);
+}

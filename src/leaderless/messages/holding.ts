@@ -1,0 +1,55 @@
+/**
+ * The state of a document on this node's replica, for other replicas and for reads: its leaves, or the grave that is left of
+ * it.
+ */
+
+import type { Database } from '../../database/database.ts';
+import { committedOf } from '../../database/leaderless/leaderless.ts';
+import type { OpenOptions } from '../../database/reading/reads.ts';
+import {
+  leafRevisions,
+  shownLeaves,
+  type WholeRevision,
+  wholeDocument,
+} from '../../database/reading/whole-documents.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { batchBytesMax } from '../core/batches.ts';
+import { digestOfLeaves } from '../core/hash-buckets.ts';
+import { loadOf } from './delivery.ts';
+import type { DocumentPart } from './document-parts.ts';
+import type { HeldDocument } from './revision-codec.ts';
+
+/** Undefined when this replica knows nothing of the document. A grave has the digest of its tombstones. */
+export function digestHere(database: Database, id: string): string | undefined {
+  const { digest } = committedOf(database);
+  const leaves = leafRevisions(committedOf(database), id);
+  const held = leaves.length > 0 ? leaves : tombstonesOf(database, id);
+  return held && digestOfLeaves(held, digest);
+}
+
+export function documentHere(database: Database, id: string): HeldDocument {
+  const revisions = wholeDocument(committedOf(database), id, 'all');
+  return { revisions, grave: revisions.length > 0 ? [] : (tombstonesOf(database, id) ?? []) };
+}
+
+/** The next part of a document: leaves that the asker does not know, as many as fit together, and at least one. */
+export function partHere(database: Database, id: string, known: ReadonlySet<Revision>): DocumentPart {
+  const committed = committedOf(database);
+  const leaves = shownLeaves(committed, id);
+  const revisions: WholeRevision[] = [];
+  const last: OpenOptions['last'] = {};
+  let bytes = 0;
+  for (const leaf of leaves) {
+    if (known.has(leaf)) continue;
+    const found = wholeDocument(committed, id, [leaf], last);
+    bytes += loadOf(found);
+    if (revisions.length > 0 && bytes > batchBytesMax) return { isLast: false, leaves, revisions };
+    revisions.push(...found);
+  }
+  return { isLast: true, leaves, revisions };
+}
+
+/** Tombstones of the grave, when only a grave is left of the document. */
+function tombstonesOf({ leaderless }: Database, id: string): readonly Revision[] | undefined {
+  return leaderless?.grave(id)?.leaves.map(({ revision }) => revision);
+}

@@ -1,0 +1,33 @@
+/**
+ * Replicas speak with members of the cluster only. A removed node may still run, and `--peers` may still name it. Another node
+ * may have its place by then (docs/decisions/0029), so its answers would count twice.
+ */
+
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+
+type Transport = Pick<PeerTransport, 'send' | 'request' | 'linkState'>;
+
+const reason = 'it is no member of the cluster';
+
+/** Also drops answers that arrive after the node was removed. */
+export function membersOnly(transport: Transport, isMember: (node: string) => boolean): Transport {
+  return {
+    send: (peer, kind, bytes, order) =>
+      isMember(peer) ? transport.send(peer, kind, bytes, order) : 'link_down',
+    request: async (peer, kind, bytes, options) => {
+      if (!isMember(peer)) throw new PeerRequestError('link_down', 'not_delivered', `${peer}: ${reason}`);
+      const answer = await transport.request(peer, kind, bytes, options);
+      if (!isMember(peer)) throw new PeerRequestError('link_lost', 'unknown', `${peer}: ${reason}`);
+      return answer;
+    },
+    linkState: (peer) =>
+      isMember(peer) ? transport.linkState(peer) : { kind: 'down', reason, isRefused: true },
+  };
+}
+
+/** @throws PeerRefusal */
+export function mustBeMember(node: string, isMember: (node: string) => boolean): void {
+  if (!isMember(node)) throw new PeerRefusal(`${node}: ${reason}`);
+}

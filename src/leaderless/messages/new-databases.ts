@@ -1,0 +1,28 @@
+/**
+ * A client may use a database as soon as the leader has created it. The other owners hear of the creation a moment later, so
+ * the first writes and reads can reach them before it. Such an owner waits for the cluster's log before it answers.
+ */
+
+import { TercetError } from '../../errors.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import type { ClusterServices } from '../../services/services.ts';
+
+/** Questions about other databases may share the frame, and have to wait, too. */
+const waitMsMax = 2_000;
+
+/** Resolves when this node has all databases that existed at the call, or cannot get them soon. */
+export async function hearOfNewDatabases(
+  cluster: Pick<ClusterServices, 'leader' | 'readBarrier'>,
+  clock: Clock,
+): Promise<void> {
+  try {
+    if ((await cluster.leader(0)).kind === 'none') return;
+    await new Promise<unknown>((resolve, reject) => {
+      const cancel = clock.after(waitMsMax, () => resolve(undefined));
+      cluster.readBarrier().then(resolve, reject).finally(cancel);
+    });
+  } catch (error) {
+    // Leaderless databases work without a leader. The asker then hears that the database is not here.
+    if (!(error instanceof TercetError)) throw error;
+  }
+}

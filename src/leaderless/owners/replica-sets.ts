@@ -1,0 +1,267 @@
+/** The leaderless databases of this node, by name and by identity, and their owners. */
+
+import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
+import type { LeaderlessPart } from '../../database/leaderless/leaderless.ts';
+import type { ReplicaOwner, Replication } from '../../database/model.ts';
+import type { Digest } from '../../document/graph/revision.ts';
+import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
+import { type Placement, type PlacementQuestion, placementOf } from '../core/placement.ts';
+
+/** The properties of a database that decide what its replica may answer. */
+export interface OwnedDatabase {
+  readonly name: string;
+  readonly leaderless: Pick<LeaderlessPart, 'wholeSince'> | undefined;
+}
+
+/** The part of the node's databases that is used here; the simulator has its own. */
+interface DatabasesOf<Own extends OwnedDatabase>
+  extends Pick<Databases, 'follow' | 'has' | 'nameOf' | 'names' | 'onCommit' | 'replication'> {
+  get(name: string): Own;
+}
+
+/** One leaderless database as this node sees it now. */
+export interface ReplicaSet<Own extends OwnedDatabase = Database> extends Placement {
+  readonly database: Own;
+  /** Names the database on all nodes, for as long as it exists. */
+  readonly identity: string;
+  readonly settings: LeaderlessSettings;
+  /** Whether this node is an owner. */
+  readonly isOwner: boolean;
+  /**
+   * Whether this node is an owner that has everything it once acknowledged. False while a lost disk is being filled again, and
+   * for a new owner until it is filled or as long as it has not heard that it is one.
+   */
+  readonly isWhole: boolean;
+  /**
+   * Names the moment at which this node took another owner's place, and its disk if that was replaced since; empty for a
+   * founding owner.
+   */
+  readonly since: string;
+}
+
+export interface ReplicaSetsOptions {
+  readonly self: string;
+  /** Id of this node's disk, as the list of owners notes it. */
+  readonly disk: string;
+  /** A new id for the disk after it was found to have forgotten writes: its replicas then have to be filled too. */
+  readonly renewedDisk?: () => string | undefined;
+  /** Names of all nodes, this one included. */
+  readonly nodes: () => readonly string[];
+  /** Names of the members that have documents. The array is the same one until the members change. */
+  readonly members: () => readonly string[];
+  readonly digest: Digest;
+}
+
+/** A set, and what it was computed from. */
+interface KnownSet<Own extends OwnedDatabase> {
+  readonly set: ReplicaSet<Own>;
+  readonly replication: Replication;
+  readonly nodes: readonly string[];
+  readonly renewed: string | undefined;
+}
+
+type LeaderlessReplication = Extract<Replication, { readonly settings: LeaderlessSettings }>;
+
+export class ReplicaSets<Own extends OwnedDatabase = Database> {
+  readonly #options: ReplicaSetsOptions;
+  readonly #sets = new Map<string, KnownSet<Own>>();
+  /** Names of the databases that changed since {@link takeChanged} was called. */
+  readonly #changed = new Set<string>();
+  /** Names of all databases whose replica has to be filled, and of those for which that is not known yet. */
+  readonly #maybeUnfilled = new Set<string>();
+  readonly #replacedNodes = new Set<string>();
+  #hintWindowMsMin = Number.POSITIVE_INFINITY;
+  /** The nodes and the disk, as {@link #noticeSurroundings} saw them last. */
+  #surroundings: string | undefined;
+  #databases: DatabasesOf<Own> | undefined;
+  #stops: readonly (() => void)[] = [];
+
+  constructor(options: ReplicaSetsOptions) {
+    this.#options = options;
+  }
+
+  /** Has to be called before databases are looked up by identity. */
+  begin(databases: DatabasesOf<Own>): void {
+    this.#databases = databases;
+    this.#stops = [
+      databases.follow((name) => this.#notice(name)),
+      databases.onCommit((name) => {
+        if (databases.replication(name).settings !== undefined) this.#changed.add(name);
+      }),
+    ];
+  }
+
+  end(): void {
+    for (const stop of this.#stops) stop();
+  }
+
+  get self(): string {
+    return this.#options.self;
+  }
+
+  /** Undefined: there is no such database here, or it is not leaderless. */
+  of(name: string): ReplicaSet<Own> | undefined {
+    const databases = this.#databases;
+    const replication = databases?.replication(name);
+    if (replication?.settings === undefined || databases === undefined || !databases.has(name)) {
+      return undefined;
+    }
+    const { identity, settings } = replication;
+    const database = databases.get(name);
+    const nodes = replication.owners === undefined ? this.#options.nodes() : this.#options.members();
+    const renewed = this.#options.renewedDisk?.();
+    const known = this.#sets.get(name);
+    const isSame =
+      known?.replication === replication && known.set.database === database && known.renewed === renewed;
+    if (isSame && areSame(known.nodes, nodes)) return known.set;
+    const { owners, standIns } = this.#placementOf(replication, nodes);
+    const isOwner = owners.includes(this.self);
+    const own = replication.owners?.find(({ node }) => node === this.self);
+    const joined = own?.joined ?? '';
+    const since = renewed === undefined ? joined : `${joined}#${renewed}`;
+    const isWhole = isOwner && this.#isWhole(own, database, since);
+    const set = { owners, standIns, database, identity, settings, isOwner, isWhole, since };
+    this.#sets.set(name, { set, replication, nodes, renewed });
+    return set;
+  }
+
+  byIdentity(identity: string): ReplicaSet<Own> | undefined {
+    const name = this.#databases?.nameOf(identity);
+    return name === undefined ? undefined : this.of(name);
+  }
+
+  databaseOf(identity: string): Own | undefined {
+    const name = this.#databases?.nameOf(identity);
+    const database =
+      name !== undefined && this.#databases?.has(name) === true ? this.#databases.get(name) : undefined;
+    return database?.leaderless === undefined ? undefined : database;
+  }
+
+  /** Rereads the database after the note that it is whole became durable: from now on it counts for reads. */
+  notedWhole({ database }: ReplicaSet<Own>): void {
+    this.#sets.delete(database.name);
+  }
+
+  /** Names of the members; empty as long as this node does not know them. */
+  members(): readonly string[] {
+    return this.#options.members();
+  }
+
+  /** Whether a node is a member: this node neither asks nor answers removed ones. */
+  isMember(node: string): boolean {
+    const members = this.#options.members();
+    return members.length === 0 || members.includes(node);
+  }
+
+  /** Whether a node may ask as an owner. A replaced owner may not know yet that it is none any more. */
+  isOwner(identity: string, node: string): boolean {
+    return this.byIdentity(identity)?.owners.includes(node) === true && this.isMember(node);
+  }
+
+  /** Whether a node may count this replica for a read. The replica must have everything that it once acknowledged. */
+  mayRead(identity: string, node: string): boolean {
+    return this.byIdentity(identity)?.isWhole === true && this.isOwner(identity, node);
+  }
+
+  /** Whether this node became an owner of the database with another disk. */
+  isDiskLost(name: string): boolean {
+    const own = this.#databases?.replication(name).owners?.find(({ node }) => node === this.self);
+    return own !== undefined && own.disk !== (this.#options.renewedDisk?.() ?? this.#options.disk);
+  }
+
+  /** The node that took an owner's place. Undefined: the owner was not replaced. */
+  successorOf(identity: string, node: string): string | undefined {
+    const name = this.#databases?.nameOf(identity);
+    const replication = name === undefined ? undefined : this.#databases?.replication(name);
+    const owners = replication?.owners;
+    if (owners === undefined || owners.some((owner) => owner.node === node)) return undefined;
+    return owners.find(({ replaced = [] }) => replaced.includes(node))?.node;
+  }
+
+  /** False when no other node took the place of this one in any database. */
+  mayBeReplaced(node: string): boolean {
+    return this.#replacedNodes.has(node);
+  }
+
+  /** No database keeps hints for a shorter time. */
+  get hintWindowMsMin(): number {
+    return this.#hintWindowMsMin;
+  }
+
+  /** Goes through all databases, so work on a timer does not use it. */
+  all(): readonly ReplicaSet<Own>[] {
+    return (this.#databases?.names() ?? []).flatMap((name) => this.of(name) ?? []);
+  }
+
+  /** The databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
+  takeChanged(): readonly ReplicaSet<Own>[] {
+    this.#noticeSurroundings();
+    const names = [...this.#changed];
+    this.#changed.clear();
+    return names.flatMap((name) => this.of(name) ?? []);
+  }
+
+  /** The databases of which this node is an owner whose replica is not whole. */
+  unfilled(): readonly ReplicaSet<Own>[] {
+    this.#noticeSurroundings();
+    const unfilled: ReplicaSet<Own>[] = [];
+    for (const name of this.#maybeUnfilled) {
+      const set = this.of(name);
+      if (set?.isOwner === true && !set.isWhole) unfilled.push(set);
+      else this.#maybeUnfilled.delete(name);
+    }
+    return unfilled;
+  }
+
+  #notice(name: string): void {
+    this.#sets.delete(name);
+    const { owners = [], settings } = this.#databases?.replication(name) ?? {};
+    if (settings === undefined) return;
+    this.#changed.add(name);
+    this.#maybeUnfilled.add(name);
+    this.#hintWindowMsMin = Math.min(this.#hintWindowMsMin, settings.hintWindowMs);
+    for (const { replaced = [] } of owners) for (const node of replaced) this.#replacedNodes.add(node);
+  }
+
+  /** Other nodes, or a disk that turned out to have forgotten writes, may change every set. */
+  #noticeSurroundings(): void {
+    const { nodes, renewedDisk } = this.#options;
+    const before = this.#surroundings;
+    this.#surroundings = JSON.stringify([nodes(), renewedDisk?.()]);
+    if (before === undefined || before === this.#surroundings) return;
+    for (const name of this.#databases?.names() ?? []) this.#notice(name);
+  }
+
+  /** Chosen owners stay; only the stand-ins follow the nodes. */
+  #placementOf(
+    { identity, owners, settings: { n } }: LeaderlessReplication,
+    nodes: readonly string[],
+  ): Placement {
+    const { digest } = this.#options;
+    return owners === undefined
+      ? placementOf({ database: identity, nodes, n }, digest)
+      : placedAround(owners, { database: identity, nodes, n: 0 }, digest);
+  }
+
+  /** A replica on its founding disk is whole. On any other disk it is whole once it was filled. */
+  #isWhole(own: ReplicaOwner | undefined, { leaderless }: Own, since: string): boolean {
+    const disk = this.#options.renewedDisk?.() ?? this.#options.disk;
+    if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;
+    return leaderless?.wholeSince() === since;
+  }
+}
+
+function areSame(nodes: readonly string[], others: readonly string[]): boolean {
+  return nodes.length === others.length && nodes.every((node, at) => node === others[at]);
+}
+
+function placedAround(
+  chosen: NonNullable<LeaderlessReplication['owners']>,
+  question: PlacementQuestion,
+  digest: Digest,
+): Placement {
+  const owners = chosen.map(({ node }) => node);
+  const { standIns } = placementOf(question, digest);
+  return { owners, standIns: standIns.filter((node) => !owners.includes(node)) };
+}

@@ -1,0 +1,283 @@
+/**
+ * The write path of a leaderless database: a write goes into this node's replica and to the others at once, and the client gets
+ * an answer when W of N replicas have it.
+ *
+ * An edit is checked against this replica. If the replica does not know the edit's base revision, it asks the other owners
+ * before it reports a conflict. The others are sent finished revisions, made by the edit or replicated by a client, and join
+ * them to what they have.
+ *
+ * The turn of this node's database with its fsync, and the round trip to the others, run at the same time.
+ */
+
+import { togetherWhileRoom } from '../../database/conflicts/siblings.ts';
+import type { Database } from '../../database/database.ts';
+import type {
+  BlobReference,
+  DocumentEdit,
+  EditOutcome,
+  PurgeOutcome,
+  ReplicatedRevision,
+} from '../../database/model.ts';
+import { type WholeRevision, wholeRevisionsInTurn } from '../../database/reading/whole-documents.ts';
+import type { DatabaseSettings } from '../../database/settings.ts';
+import type { BlobContent } from '../../database/storage/blobs.ts';
+import { type ApplySettings, applyEdits, applyTogether } from '../../database/writing/apply.ts';
+import { isDesignId, type Turn } from '../../database/writing/turn.ts';
+import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../../database/writing/writes.ts';
+import { notAfterNow } from '../../document/stamp.ts';
+import { failure, TercetError } from '../../errors.ts';
+import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
+import { settingsOfRequest } from '../core/presets.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+import { type DecidedOutcome, WriteRound, type WriteRoundPorts } from './write-round.ts';
+
+/** A request with more writes is cut into parts of this many, so that it does not delay others. */
+const writesPerPart = 250;
+/** Further parts wait here. In the queue of another replica they would use up their timeout. */
+const partsUnderWayMax = 20;
+/** The pace at which other replicas have to take a large write. */
+const bytesPerSecondMin = 4_000_000;
+
+export interface QuorumWritesContext {
+  readonly database: Database;
+  /** Writes to this node's store only. */
+  readonly local: Writes;
+  /** Available once the node is open. */
+  readonly round: () => WriteRoundPorts;
+  readonly setOf: (database: string) => ReplicaSet | undefined;
+  /** Fetches these documents from the other owners and joins them. */
+  readonly catchUp: (set: ReplicaSet, ids: readonly string[]) => Promise<void>;
+  /** Changes settings through the group's log, so that all nodes have the same ones. */
+  readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
+  readonly purge: (set: ReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
+}
+
+type PurgeRequest = Parameters<Writes['purge']>[0];
+
+export class QuorumWrites implements Writes {
+  readonly #context: QuorumWritesContext;
+  /** Turns of this replica that change design documents: other replicas may acknowledge such a write before this one has it. */
+  readonly #designTurns = new Set<Promise<unknown>>();
+
+  constructor(context: QuorumWritesContext) {
+    this.#context = context;
+  }
+
+  async edit(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
+    const set = this.#set();
+    if (!set.isWhole) await this.#recall(set, edits);
+    if (options.coordinator === 'client') return this.#context.local.edit(edits, options);
+    const outcomes = await this.#inParts(edits, options, applyEdits);
+    const unknown: number[] = [];
+    for (const [at, edit] of edits.entries()) {
+      if (this.#mayBeKnownElsewhere(edit, outcomes[at])) unknown.push(at);
+    }
+    if (unknown.length === 0) return outcomes;
+    const again = unknown.map((at) => edits[at]!);
+    await this.#context.catchUp(set, [...new Set(again.map(({ id }) => id))]);
+    const second = await this.#inParts(again, options, applyEdits);
+    for (const [index, at] of unknown.entries()) outcomes[at] = second[index]!;
+    return outcomes;
+  }
+
+  /** Fetches documents that edits without a base revision name: a replica that lost its disk would take them for new. */
+  async #recall(set: ReplicaSet, edits: readonly DocumentEdit[]): Promise<void> {
+    const unnamed = edits.filter(({ base }) => base === undefined).map(({ id }) => id);
+    if (unnamed.length > 0) await this.#context.catchUp(set, [...new Set(unnamed)]);
+  }
+
+  insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
+    if (options.coordinator === 'client') return this.#insertAlone(revisions, options);
+    return this.#inParts(revisions, options, applyTogether);
+  }
+
+  #insertAlone(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
+    const now = this.#context.round().clock.now();
+    const arrivals = revisions.map((revision) => {
+      const { stamp } = revision;
+      return stamp === undefined ? revision : { ...revision, stamp: notAfterNow(stamp, now) };
+    });
+    return this.#context.local.insert(arrivals, options);
+  }
+
+  purge(request: PurgeRequest): Promise<PurgeOutcome> {
+    return this.#context.purge(this.#set(), request);
+  }
+
+  /** Local documents stay on one replica: a replicator's checkpoint describes the feed of this replica alone. */
+  writeLocal(write: LocalWrite, options: WriteOptions): Promise<string> {
+    return this.#context.local.writeLocal(write, options);
+  }
+
+  changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
+    return this.#context.changeSettings(this.#context.database.name, change);
+  }
+
+  /** Stores the content here only. Other replicas ask for it when they are sent a revision that names it. */
+  storeBlob(content: BlobContent, bytesMax: number, options: WriteOptions): Promise<BlobReference> {
+    return this.#context.local.storeBlob(content, bytesMax, options);
+  }
+
+  flush(): Promise<void> {
+    return this.#context.local.flush();
+  }
+
+  settled(): Promise<void> | undefined {
+    return this.#designTurns.size === 0 ? undefined : Promise.all(this.#designTurns).then(() => undefined);
+  }
+
+  #set(): ReplicaSet {
+    const set = this.#context.setOf(this.#context.database.name);
+    if (set === undefined) throw failure('not_found', 'Database does not exist.');
+    return set;
+  }
+
+  /** Whether an edit failed because this replica does not know its base revision. */
+  #mayBeKnownElsewhere({ id, base }: DocumentEdit, outcome: EditOutcome | undefined): boolean {
+    if (base === undefined || outcome?.kind !== 'failed' || outcome.error.code !== 'conflict') return false;
+    return this.#context.database.revisionsDifference(new Map([[id, [base]]])).size > 0;
+  }
+
+  async #inParts<Write extends { readonly id: string }>(
+    writes: readonly Write[],
+    options: WriteOptions,
+    apply: Apply<Write>,
+  ): Promise<EditOutcome[]> {
+    const set = this.#set();
+    const settings = settingsOfRequest(set.settings, options.quorum ?? {});
+    if (writes.length <= 1) return this.#write({ set, settings, options }, writes, apply);
+    const parts: Promise<EditOutcome[]>[] = [];
+    const starts: number[] = [];
+    const ended: Promise<unknown>[] = [];
+    // After a part has missed its quorum, the others go at once. Otherwise they would wait for their timeouts one after the other.
+    let isMet = true;
+    const onQuorum = (receipt: QuorumReceipt) => {
+      isMet &&= receipt.met;
+      options.onQuorum?.(receipt);
+    };
+    const asked = { set, settings, options: { ...options, onQuorum } };
+    for (let at = 0; at < writes.length; ) {
+      if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
+      const offered = writes.slice(at, at + writesPerPart);
+      starts.push(at);
+      // Only the turn knows how many of the writes fit into it, and so where the next part begins.
+      at += await new Promise<number>((onTaken) => {
+        const part = this.#write(asked, offered, apply, onTaken);
+        parts.push(part);
+        ended.push(
+          part.catch(() => {
+            isMet = false;
+            onTaken(offered.length);
+          }),
+        );
+      });
+    }
+    const settled = await Promise.allSettled(parts);
+    const refused = settled.find((part) => part.status === 'rejected');
+    if (refused !== undefined && settled.every((part) => part.status === 'rejected')) throw refused.reason;
+    return settled.flatMap((part, index) => {
+      if (part.status === 'fulfilled') return part.value;
+      if (!(part.reason instanceof TercetError)) throw part.reason;
+      const error = part.reason;
+      const its = writes.slice(starts[index], starts[index + 1]);
+      return its.map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
+    });
+  }
+
+  /** Makes the first of the writes that fit into a turn, and tells their number before they are durable. */
+  #write<Write extends { readonly id: string }>(
+    asked: Asked,
+    writes: readonly Write[],
+    apply: Apply<Write>,
+    onTaken?: (count: number) => void,
+  ): Promise<EditOutcome[]> {
+    const { database } = this.#context;
+    const ports = this.#context.round();
+    return new Promise((resolve, reject) => {
+      let made: WholeRevision[] = [];
+      let outcomes: EditOutcome[] = [];
+      let hereError: unknown;
+      let hasBegun = false;
+      const round = new WriteRound(ports, asked, (decided) => {
+        const error = refusalOf(decided, asked, hereError);
+        if (error === undefined) resolve(outcomes);
+        else reject(error);
+      });
+      const begin = () => {
+        if (made.length > 0) round.begin(made, transferMsOf(made));
+      };
+      const settled = database.submit((turn) => {
+        const applySettings = database.applySettings();
+        const taken = hasBegun
+          ? writes.slice(0, outcomes.length)
+          : togetherWhileRoom(turn, writes, ({ id }) => id);
+        outcomes = apply(turn, taken, applySettings);
+        made = [];
+        for (const outcome of outcomes) {
+          if (outcome.kind === 'failed') continue;
+          made.push(...wholeRevisionsInTurn(turn, outcome.id, outcome.revision, applySettings.digest));
+        }
+        // The database may run this callback twice, so the round sends the result of the last run.
+        if (!hasBegun) queueMicrotask(begin);
+        hasBegun = true;
+        onTaken?.(outcomes.length);
+      });
+      if (writes.some(({ id }) => isDesignId(id))) {
+        const turn = settled.catch(() => undefined).finally(() => this.#designTurns.delete(turn));
+        this.#designTurns.add(turn);
+      }
+      settled.then(
+        () => (made.length > 0 ? round.settledHere('durable') : resolve(outcomes)),
+        (error: unknown) => {
+          hereError = error;
+          if (made.length === 0) reject(error);
+          else round.settledHere(isNowhere(error) ? 'refused' : 'unknown');
+        },
+      );
+    });
+  }
+}
+
+type Apply<Write> = (turn: Turn, writes: Iterable<Write>, settings: ApplySettings) => EditOutcome[];
+
+interface Asked {
+  readonly set: ReplicaSet;
+  readonly settings: LeaderlessSettings;
+  readonly options: WriteOptions;
+}
+
+/** The error for the client. Undefined: the write was made, and `onQuorum` is told which replicas have it. */
+function refusalOf(
+  { kind, receipt }: DecidedOutcome,
+  { options, set, settings: { n, w } }: Asked,
+  hereError: unknown,
+): unknown {
+  switch (kind) {
+    case 'met':
+    case 'partial': {
+      const { owners, standIns, reached } = receipt;
+      options.onQuorum?.({ met: kind === 'met', n, w, owners, standIns, reached });
+      return undefined;
+    }
+    case 'unknown':
+      return failure(
+        'write_outcome_unknown',
+        `None of ${set.owners.join(', ')} said that it has the write; it may or may not have happened.`,
+      );
+    case 'failed':
+      return hereError ?? failure('service_unavailable', 'No replica took the write; it did not happen.');
+  }
+}
+
+function transferMsOf(revisions: readonly WholeRevision[]): number {
+  let bytes = 0;
+  for (const { attachments, body } of revisions) {
+    bytes += body.length;
+    for (const { blob } of attachments) bytes += blob.length;
+  }
+  return 1_000 * Math.floor(bytes / bytesPerSecondMin);
+}
+
+function isNowhere(error: unknown): boolean {
+  return error instanceof TercetError && error.writeOutcome === 'did_not_happen';
+}
