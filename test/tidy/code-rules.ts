@@ -29,18 +29,18 @@ export const purity: Rule = {
   name: 'pure folders only compute',
   why: 'a core that waits, looks at the clock or rolls dice cannot be replayed from a seed',
   broken: [
-    example('src/document/merge/resolve.ts', 'export async function resolve() {}'),
+    example('src/document/resolve.ts', 'export async function resolve() {}'),
     example('src/replication/quorum.ts', 'export const answers: Promise<void>[] = [];'),
     example('src/log/group/raft/raft.ts', 'export const now = () => Date.now();'),
     example('src/multi-leader/core/replicator.ts', 'export const pick = () => Math.random();'),
     example('src/leaderless/core/hints.ts', 'setTimeout(() => 1, 10);'),
-    example('src/document/merge/resolve.ts', 'for await (const x of y) z(x);'),
-    example('src/document/merge/resolve.ts', "export const home = process.env['HOME'];"),
+    example('src/document/resolve.ts', 'for await (const x of y) z(x);'),
+    example('src/document/resolve.ts', "export const home = process.env['HOME'];"),
   ],
   allowed: [
     example('src/runtime/system-clock.ts', 'export const now = () => Date.now();'),
-    example('src/document/merge/resolve.ts', 'export const clock = (row: Row) => row.Date + random.next();'),
-    example('src/document/merge/resolve.test.ts', 'export async function resolve() {}'),
+    example('src/document/resolve.ts', 'export const clock = (row: Row) => row.Date + random.next();'),
+    example('src/document/resolve.test.ts', 'export async function resolve() {}'),
   ],
   find: (file) => {
     const folder = layerOf(file.path);

@@ -30,9 +30,9 @@ export const importDirection: Rule = {
   name: 'imports point down',
   why: 'a lower layer that knows a higher one cannot be tested, simulated or understood alone',
   broken: [
-    example('src/document/graph/winner.ts', "import { commit } from '../store/store.ts';"),
+    example('src/document/winner.ts', "import { commit } from '../store/store.ts';"),
     example('src/store/keys.ts', "import type { Database } from '../database/database.ts';"),
-    example('src/database/writing/apply.ts', "export { app } from '../http/app.ts';"),
+    example('src/database/apply.ts', "export { app } from '../http/app.ts';"),
     example('src/leaderless/core/hints.ts', "import { vote } from '../../group/raft/raft.ts';"),
     example(
       'src/multi-leader/core/ends.ts',
@@ -40,14 +40,14 @@ export const importDirection: Rule = {
     ),
     example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
     example('src/config.ts', "import { serve } from './cli/serve.ts';"),
-    example('src/document/graph/winner.ts', "import type { Services } from '../services/services.ts';"),
+    example('src/document/winner.ts', "import type { Services } from '../services/services.ts';"),
     example('src/store/keys.ts', "import { drive } from '../group/driver.ts';"),
     example('src/unheard-of/thing.ts', 'export const thing = 1;'),
   ],
   allowed: [
     example('src/http/endpoints/database.ts', "import { Database } from '../../database/database.ts';"),
     example('src/leaderless/core/hints.ts', "import type { NodeId } from '../../replication/strategy.ts';"),
-    example('src/document/graph/winner.ts', "import { failure } from '../errors.ts';"),
+    example('src/document/winner.ts', "import { failure } from '../errors.ts';"),
     example('src/node.ts', "import { app } from './http/app.ts';"),
     example('src/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
   ],
@@ -80,12 +80,12 @@ export const noNodeModules: Rule = {
   name: 'browser code imports nothing of Node',
   why: 'pure cores and the client run in the browser and the simulator unchanged',
   broken: [
-    example('src/document/graph/revision.ts', "import { createHash } from 'node:crypto';"),
+    example('src/document/revision.ts', "import { createHash } from 'node:crypto';"),
     example('src/client/client.ts', "import type { Socket } from 'node:net';"),
   ],
   allowed: [
     example('src/runtime/digest.ts', "import { createHash } from 'node:crypto';"),
-    example('src/document/graph/revision.test.ts', "import { createHash } from 'node:crypto';"),
+    example('src/document/revision.test.ts', "import { createHash } from 'node:crypto';"),
   ],
   find: (file) => {
     const folder = layerOf(file.path);
@@ -99,7 +99,7 @@ export const noNodeModules: Rule = {
 export const packagesStayHome: Rule = {
   name: 'a package behind a port is imported by its adapter only',
   why: 'the choice of a store must stay a choice of one file',
-  broken: [example('src/database/writing/apply.ts', "import { ClassicLevel } from 'classic-level';")],
+  broken: [example('src/database/apply.ts', "import { ClassicLevel } from 'classic-level';")],
   allowed: [example('src/store/level-store.ts', "import { ClassicLevel } from 'classic-level';")],
   find: (file) =>
     file.imports

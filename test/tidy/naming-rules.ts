@@ -57,7 +57,7 @@ export const fileNames: Rule = {
     example('src/helpers/strings.ts', ''),
     example('test/misc.test.ts', ''),
   ],
-  allowed: [example('src/document/graph/revision-graph.test.ts', ''), example('vitest.config.ts', '')],
+  allowed: [example('src/document/revision-graph.test.ts', ''), example('vitest.config.ts', '')],
   find: ({ path }) => {
     const names = path.split('/').map((part) => part.replace(/(\.test|\.config|\.d)?\.[cm]?[jt]sx?$/, ''));
     return names.flatMap((name) => {
