@@ -185,6 +185,8 @@ export interface NodeOptions extends PerUserOptions {
   readonly console?: boolean;
   /** How long a signed-in user may be idle. Equal on all nodes. Default 1440, a day. */
   readonly sessionMinutes?: number;
+  /** Whether a user who sets a new password must send `old_password` with it. Equal on all nodes. Default false. */
+  readonly oldPassword?: boolean;
   /** Messages from this level on go to standard error. Default `warn`; `tercet serve` takes `info`. */
   readonly logLevel?: LogLevel;
   readonly limits?: Partial<AdjustableLimits>;
@@ -250,6 +252,7 @@ export interface NodeSettings {
   readonly corsOrigins: readonly string[];
   readonly hasConsole: boolean;
   readonly sessionMs: number;
+  readonly needsOldPassword: boolean;
   /** The values of `couch_peruser` that options fix. */
   readonly perUser: ReadonlyMap<string, string>;
   readonly logLevel: LogLevel;
@@ -287,6 +290,7 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserOptio
   memory: true,
   name: true,
   noAdmin: true,
+  oldPassword: true,
   peers: true,
   readLease: true,
   region: true,
@@ -341,6 +345,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
     corsOrigins: (options.corsOrigins ?? []).map(originOf),
     hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
+    needsOldPassword: options.oldPassword ?? false,
     perUser: perUserValues(options),
     logLevel: options.logLevel ?? 'warn',
     limits: resolveLimits(options.limits ?? {}),

@@ -42,6 +42,8 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
   readonly hashIterations?: number;
   /** How long a session lasts without a request. */
   readonly sessionMs: number;
+  /** Whether a session alone is too little to set a new password. */
+  readonly needsOldPassword?: boolean;
 }
 
 /** Half of libuv's threads, so that the store always finds a free one. */
@@ -100,6 +102,10 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       const stored = context.readUser(id);
       return stored && JSON.parse(Buffer.from(stored.body).toString());
     },
+    // Guesses at an old password are counted like those of one more address.
+    checkOldPassword: context.needsOldPassword
+      ? (name, password) => logins.check({ name, password }, `session of ${name}`, 'basic')
+      : undefined,
     // Only users who have signed in reach these hooks.
     hash: (password, by) =>
       slowWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),

@@ -11,7 +11,7 @@
  * and hash keeps the hash it had, so it is safe to read a document, change it and write it.
  */
 
-import { failure } from '../errors.ts';
+import { failure, TercetError } from '../errors.ts';
 import type { DocumentHooks, JsonObject, Principal } from '../services/services.ts';
 import { hashMembers, hashToMembers, type PasswordHash, parseHash, passwordBytesMax } from './password.ts';
 
@@ -21,6 +21,8 @@ export interface UserDocumentsContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
   readonly current: (id: string) => JsonObject | undefined;
   readonly hash: (password: string, by: Principal) => Promise<PasswordHash>;
+  /** Present where users must give their old password to set a new one. @throws TercetError `unauthorized` */
+  readonly checkOldPassword?: ((name: string, password: string) => unknown) | undefined;
   /** Whether the `_security` of `_users` names this user as an admin. */
   readonly isNamedAdmin?: ((principal: Principal) => boolean) | undefined;
   /** Runs before a client creates a user, and may refuse that. */
@@ -56,6 +58,7 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       // The body of a request can arrive long after its login was checked.
       if (current === undefined && !principal.isAdmin && principal.by !== 'anonymous')
         throw failure('forbidden', 'This user was deleted. Only a server admin can create it again.');
+      if (current !== undefined && !principal.isAdmin) await requireOldPassword(edit, context);
       if (current === undefined)
         await context.beforeCreation?.(String(edit.name), { isReplicated: edit._rev !== undefined });
       else await context.beforeChange?.(String(edit.name));
@@ -88,6 +91,22 @@ function checkUserDocument(edit: JsonObject, principal: Principal, current: Json
   if (!principal.isAdmin && !sameRoles(roles, current?.roles)) throw refuse('Only _admin may edit roles');
 }
 
+async function requireOldPassword(
+  edit: JsonObject,
+  { checkOldPassword }: UserDocumentsContext,
+): Promise<void> {
+  if (checkOldPassword === undefined || (edit.password ?? null) === null) return;
+  if (typeof edit.old_password !== 'string')
+    throw failure('forbidden', 'To set a new password, send the present one as old_password.');
+  try {
+    await checkOldPassword(String(edit.name), edit.old_password);
+  } catch (error) {
+    // An app takes a 401 for the end of its session.
+    const isWrong = error instanceof TercetError && error.code === 'unauthorized';
+    throw isWrong ? failure('forbidden', 'The old password is incorrect.') : error;
+  }
+}
+
 /** The only system role that an account may have, under CouchDB's name. It shows the state of nodes, and no data. */
 export const metricsRole = '_metrics';
 
@@ -103,7 +122,7 @@ async function withHash(
   { hash }: UserDocumentsContext,
 ): Promise<JsonObject> {
   const { password } = edit;
-  const bare = without(edit, ['password', ...hashMembers]);
+  const bare = without(edit, ['password', 'old_password', ...hashMembers]);
   if (password !== undefined && password !== null) {
     if (typeof password !== 'string' || password === '') {
       throw failure('bad_request', 'A password must be a string that is not empty.');

@@ -43,6 +43,7 @@ test('every flag has its environment variable and its key in the config file, an
     'tls-optional': 'on',
     'cors-origins': 'http://a,http://b',
     'session-minutes': '30',
+    'old-password': 'on',
     'per-user': 'on',
     'per-user-strategy': 'multi-leader',
     'per-user-prefix': 'home-',

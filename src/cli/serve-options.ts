@@ -84,6 +84,10 @@ export const serveFlags = {
     value: 'MINUTES',
     help: 'How long a signed-in user may be idle (default 1440, a day). The same on\nall nodes.',
   },
+  'old-password': {
+    value: 'SWITCH',
+    help: 'on: a user who sets a new password must give the old one (default off). The\nsame on all nodes.',
+  },
   'per-user': {
     value: 'SWITCH',
     help: 'on: each user gets a private database (see docs/per-user.md). This flag and the\nother --per-user flags are the same on all nodes.',
@@ -177,6 +181,7 @@ function toOptions(
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
     console: readSwitch('console', one('console')),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
+    oldPassword: readSwitch('old-password', one('old-password')),
     perUser: readSwitch('per-user', one('per-user')),
     perUserStrategy: one('per-user-strategy'),
     perUserPrefix: one('per-user-prefix'),

@@ -34,12 +34,13 @@ interface AccessContext {
 }
 
 export function createNodeAccess(
-  { admins, secret, sessionMs }: NodeSettings,
+  { admins, needsOldPassword, secret, sessionMs }: NodeSettings,
   { cluster, databases, identity, log, peerSecret, stage, userDatabases, written }: AccessContext,
 ): Promise<Access> {
   return createAccess({
     admins,
     sessionMs,
+    needsOldPassword,
     secret: peerSecret,
     clock: systemClock,
     settings: written,

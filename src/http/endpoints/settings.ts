@@ -1,10 +1,12 @@
 /** A database's settings and upkeep: `_security`, `_revs_limit`, `_purged_infos_limit`, `_compact`, `_purge` ... */
 
+import { isPublic } from '../../access/database-security.ts';
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { writeJsonText } from '../../document/json/json-text.ts';
 import { failure, TercetError } from '../../errors.ts';
+import { nearest } from '../../nearest-name.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { revisionParameter } from '../documents/document-input.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
@@ -32,7 +34,31 @@ export async function setSecurity(exchange: Exchange, database: Database): Promi
 function parseSecurity(object: JsonObject): SecurityObject {
   const { readers: _readers, ...rest } = object;
   const nameOfMembers = member(object, 'members') === undefined ? 'readers' : 'members';
-  return { ...rest, admins: parseGroup(object, 'admins'), members: parseGroup(object, nameOfMembers) };
+  const security = {
+    ...rest,
+    admins: parseGroup(object, 'admins'),
+    members: parseGroup(object, nameOfMembers),
+  };
+  if (isPublic(security)) {
+    refuseMisspelt(rest, ['members']);
+    refuseMisspelt(security.members, ['names', 'roles']);
+  }
+  return security;
+}
+
+/** `{"member": {"names": ["anna"]}}` names no member, and would open the database that it is meant to close. */
+function refuseMisspelt(object: object, known: readonly string[]): void {
+  for (const name of Object.keys(object).slice(0, 100)) {
+    const meant = name.length < 10 && !known.includes(name) && nearest(name.toLowerCase(), known, 2);
+    if (!meant || !namesSomebody(Reflect.get(object, name))) continue;
+    const reason = `This would open the database to everybody. It has "${name}": did you mean "${meant}"?`;
+    throw failure('bad_request', reason);
+  }
+}
+
+function namesSomebody(value: unknown): boolean {
+  const { names, roles } = Object(value);
+  return [value, names, roles].some((list) => Array.isArray(list) && typeof list[0] === 'string');
 }
 
 function parseGroup(security: JsonObject, name: 'admins' | 'members' | 'readers'): SecurityObject['admins'] {

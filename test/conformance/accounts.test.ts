@@ -1,0 +1,81 @@
+/** What docs/security.md tells an operator who lets people sign up. */
+
+import { readFileSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openNode, type TercetNode } from '../../src/node.ts';
+import { ask } from './node-requests.ts';
+
+let node: TercetNode;
+const basic = (name: string, password: string) => ({ authorization: `Basic ${btoa(`${name}:${password}`)}` });
+const admin = (line: string, body?: unknown) => ask(node, line, body, basic('root', 'word'));
+const accountOf = (name: string) => `/_users/org.couchdb.user:${encodeURIComponent(name)}`;
+const signUp = (name: string, more = {}) =>
+  ask(node, `PUT ${accountOf(name)}`, { name, type: 'user', roles: [], password: 'first', ...more });
+
+beforeAll(async () => {
+  node = await openNode({ memory: true, listen: false, admins: { root: 'word' }, oldPassword: true });
+  await admin('PUT /_node/_local/_config/couchdb/users_db_security_editable', 'true');
+  await admin('PUT /_users/_security', {});
+});
+afterAll(() => node.close());
+
+test('a session alone sets no new password where the operator asks for the old one', async () => {
+  await signUp('anna');
+  const { headers } = await ask(node, 'POST /_session', { name: 'anna', password: 'first' });
+  const session = { cookie: headers.get('set-cookie')!.split(';')[0]! };
+  const change = async (members: object) => {
+    const { json } = await admin(`GET ${accountOf('anna')}`);
+    return ask(node, `PUT ${accountOf('anna')}`, { ...json, ...members }, session);
+  };
+
+  expect((await change({ city: 'Graz' })).status).toBe(201);
+  expect((await change({ password: 'second' })).json).toMatchObject({ error: 'forbidden' });
+  expect((await change({ password: 'second', old_password: 'guess' })).status).toBe(403);
+  expect((await change({ password: 'second', old_password: 'first' })).status).toBe(201);
+
+  const { json: stored } = await admin(`GET ${accountOf('anna')}`);
+  expect(JSON.stringify(stored)).not.toMatch(/first|second/);
+  expect((await ask(node, `GET ${accountOf('anna')}`, undefined, basic('anna', 'second'))).status).toBe(200);
+  expect((await admin(`PUT ${accountOf('anna')}`, { ...stored, password: 'third' })).status).toBe(201);
+});
+
+test('the rule for names in the manual refuses names that look like others', async () => {
+  const page = readFileSync(new URL('../../docs/security.md', import.meta.url), 'utf8');
+  const [, rule] = /## Names.*?```json(.*?)```/s.exec(page)!;
+  expect((await admin('POST /_users', JSON.parse(rule!))).status).toBe(201);
+
+  for (const name of ['Vera', 'vera ', 'v\u0435ra']) expect((await signUp(name)).status, name).toBe(403);
+  expect((await signUp('vera@example.com')).status).toBe(201);
+});
+
+test('an erased person leaves a name that nobody can take, and no old revision', async () => {
+  const { rev } = (await signUp('berta', { phone: '555' })).json;
+  await admin(`DELETE ${accountOf('berta')}?rev=${rev}`);
+  await admin('POST /_users/_compact', {});
+
+  await expect.poll(async () => (await admin(`GET ${accountOf('berta')}?rev=${rev}`)).status).toBe(404);
+  expect((await signUp('berta')).status).toBe(409);
+});
+
+describe('a _security without members', () => {
+  beforeAll(() => admin('PUT /diary'));
+
+  test.each([
+    [{ member: { names: ['anna'] } }, 'members'],
+    [{ members: { Names: ['anna'] } }, 'names'],
+    [{ members: { names: [], role: ['staff'] } }, 'roles'],
+  ])('is refused when %j was meant to name some', async (security, meant) => {
+    const { status, json } = await admin('PUT /diary/_security', security);
+    expect([status, json.reason]).toEqual([400, expect.stringContaining(`did you mean "${meant}"?`)]);
+    expect((await ask(node, 'GET /diary')).status).toBe(401);
+  });
+
+  test('opens the database, whatever else an app keeps in it', async () => {
+    await admin('PUT /diary/_security', {
+      numbers: [1],
+      writers: { names: ['anna'] },
+      members: { notes: 'all' },
+    });
+    expect((await ask(node, 'GET /diary')).status).toBe(200);
+  });
+});
