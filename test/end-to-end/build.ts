@@ -5,10 +5,11 @@
  * code away from under another one that is still going.
  */
 
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -48,14 +49,48 @@ function build(): string {
   if (existsSync(directory)) return directory;
   removeOldBuilds();
   const unfinished = `${directory}.${process.pid}`;
+  compile(root, unfinished, storeWriter.slice(0, 1));
+  return finish(unfinished, directory);
+}
+
+/**
+ * The program of the last release, compiled from git's history. Undefined where the history does not reach that far, as in a
+ * shallow clone or an archive.
+ */
+export function lastRelease(): { readonly version: string; readonly main: string } | undefined {
+  const git = (...argv: string[]) => spawnSync('git', argv, { cwd: root, encoding: 'utf8' }).stdout?.trim();
+  const version = Object.keys(JSON.parse(readFileSync(join(root, 'releases.json'), 'utf8'))).at(-1)!;
+  // The commit that records a release has its source. In a shallow clone, git names the oldest commit that it has instead.
+  const commit = git('log', '-1', '--format=%H', '--', 'releases.json');
+  if (!commit || JSON.parse(git('show', `${commit}:./package.json`)).version !== version) return undefined;
+  const directory = join(root, 'dist', 'releases', commit);
+  if (!existsSync(directory)) {
+    const unfinished = `${directory}.${process.pid}`;
+    mkdirSync(unfinished, { recursive: true });
+    // With an index of its own, git leaves that of the working tree alone.
+    execFileSync('git', ['--work-tree', unfinished, 'checkout', commit, '--', 'src', 'package.json'], {
+      cwd: root,
+      env: { ...process.env, GIT_INDEX_FILE: join(unfinished, 'index') },
+    });
+    cpSync(join(root, 'dist', 'collation'), join(unfinished, 'dist', 'collation'), { recursive: true });
+    compile(unfinished, unfinished, []);
+    // Tools that search the project for tests must not find those of the release.
+    rmSync(join(unfinished, 'src'), { recursive: true });
+    finish(unfinished, directory);
+  }
+  return { version, main: join(directory, mainName) };
+}
+
+/** @param programs further modules that are started by their names */
+function compile(tree: string, unfinished: string, programs: readonly string[]): void {
   bundle({
-    entryPoints: [...threads(), storeWriter[0]],
+    entryPoints: [...threads(tree), ...programs],
     outdir: unfinished,
     entryNames: '[name]',
     format: 'esm',
   });
   bundle({
-    entryPoints: [join(root, 'src', 'main.ts')],
+    entryPoints: [join(tree, 'src', 'main.ts')],
     outfile: join(unfinished, 'bundle.cjs'),
     format: 'cjs',
     // Packages with files beside their code stay where these are.
@@ -70,6 +105,9 @@ function build(): string {
   execFileSync(process.execPath, [unfinishedMain, 'serve', '--help'], {
     env: { ...process.env, KEEP_COMPILED: 'yes' },
   });
+}
+
+function finish(unfinished: string, directory: string): string {
   try {
     renameSync(unfinished, directory);
   } catch (error) {
@@ -91,9 +129,9 @@ export function bundle(options: Readonly<Record<string, unknown>>): void {
 }
 
 /** Modules that a node starts by their names, which have to stand beside it. */
-function threads(): readonly string[] {
-  const files = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' });
-  return files.filter((name) => name.endsWith('-thread.ts')).map((name) => join(root, 'src', name));
+function threads(tree: string): readonly string[] {
+  const files = readdirSync(join(tree, 'src'), { recursive: true, encoding: 'utf8' });
+  return files.filter((name) => name.endsWith('-thread.ts')).map((name) => join(tree, 'src', name));
 }
 
 interface Bundler {

@@ -35,6 +35,8 @@ export interface NodeOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** File with the authority of the node's certificate, for a node that is reached by HTTPS. */
   readonly ca?: string;
+  /** Gives the program at each start. Default: that of the present sources. */
+  readonly main?: () => string;
 }
 
 export interface TestNode {
@@ -69,6 +71,8 @@ export interface Harness {
 
 export interface RunOptions {
   readonly cwd?: string;
+  /** Default: the program of the present sources. */
+  readonly main?: string | undefined;
   readonly environment?: Readonly<Record<string, string>>;
 }
 
@@ -136,7 +140,7 @@ export function openHarness(): Harness {
 }
 
 function runMain(argv: readonly string[], options: RunOptions): TestProcess {
-  const child = spawn(process.execPath, [builtMain(), ...argv], {
+  const child = spawn(process.execPath, [options.main ?? builtMain(), ...argv], {
     cwd: options.cwd,
     // Nothing of the caller's own TERCET_… settings may leak into a test.
     env: { ...withoutTercet(process.env), ...options.environment },
@@ -180,7 +184,7 @@ function testNode(options: StartedNode, run: Harness['run']): TestNode {
     command,
     output,
     async start() {
-      const started = run(command, { environment: options.environment ?? {} });
+      const started = run(command, { environment: options.environment ?? {}, main: options.main?.() });
       runs.push(started);
       await waitUntilReady({ ask, started, url });
     },

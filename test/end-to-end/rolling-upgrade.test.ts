@@ -1,0 +1,216 @@
+/**
+ * Three processes of the last release become processes of the present sources, one after the other, while clients write to
+ * databases of all strategies at all nodes. Two nodes form a region, so its log and the copying between regions both cross releases.
+ *
+ * Each mix of releases has to take writes everywhere and to bring them to all nodes. A check at the end alone would pass when
+ * nothing is copied until the last node is upgraded.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, expect, test, vi } from 'vitest';
+import { version } from '../../src/version.ts';
+import { freePorts } from '../ports.ts';
+import { builtMain, lastRelease } from './build.ts';
+import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { strategies } from './rolling-clients.ts';
+import {
+  type Acknowledged,
+  agreedLeader,
+  ask,
+  createDatabase,
+  regionViewOf,
+  untilStatus,
+} from './single-leader-cluster.ts';
+
+const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
+/** Nine writers without a rest would take the processor time that a node needs to start. */
+const pauseMs = 50;
+/** Enough for a writer to make each kind of write. */
+const writesInStep = 6;
+/** Copying between regions and hinted handoff wait longer after each failed attempt. */
+const catchUpMsMax = 60_000;
+
+const harness = openHarness();
+afterAll(() => harness.close());
+
+interface Written extends Acknowledged {
+  /** The document as it has to be read. Undefined: it is deleted, or other writers edit it too. */
+  readonly lasting?: object;
+}
+
+interface Writer {
+  readonly node: TestNode;
+  readonly database: string;
+  readonly acknowledged: Written[];
+}
+
+/** Makes one write: mostly a new document with an attachment, at times an edit of a document of all writers, or a deletion. */
+async function write({ acknowledged, database, node }: Writer, number: number): Promise<void> {
+  const put = async (id: string, body: object, isLasting = false) => {
+    const reply = await ask('PUT', `${node.url}/${database}/${id}`, body);
+    if (reply?.status !== 201) return undefined;
+    const rev = String(reply.json.rev);
+    acknowledged.push({ id, rev, ...(isLasting && { lasting: { ...body, _rev: rev } }) });
+    return rev;
+  };
+  const id = `${node.name}-${number}`;
+  if (number % 4 === 0) {
+    const common = await ask('GET', `${node.url}/${database}/common`);
+    await put('common', { by: id, _rev: common?.json._rev });
+  } else if (number % 4 === 1) {
+    const rev = await put(id, { by: id });
+    if (rev !== undefined) await put(id, { _rev: rev, _deleted: true });
+  } else {
+    const file = { content_type: 'application/octet-stream', data: btoa(id.repeat(50)) };
+    await put(id, { by: id, ...(number % 4 === 2 && { _attachments: { file } }) }, true);
+  }
+}
+
+/** One writer for each database at each node. A writer stays with its node, also while that is down. */
+function startWriters(nodes: readonly TestNode[]) {
+  const writers = nodes.flatMap((node) =>
+    strategies.map((database): Writer => ({ node, database, acknowledged: [] })),
+  );
+  let isStopped = false;
+  const running = writers.map(async (writer) => {
+    for (let number = 0; !isStopped; number += 1) {
+      await write(writer, number);
+      await sleep(pauseMs);
+    }
+  });
+  const stop = async () => {
+    isStopped = true;
+    await Promise.all(running);
+  };
+  return { writers, stop };
+}
+
+async function untilEachWrites(writers: readonly Writer[], step: string): Promise<void> {
+  const progress = writers.map(({ acknowledged, database, node }) => {
+    const goal = acknowledged.length + writesInStep;
+    return waitUntil(`${node.name} takes writes to ${database} ${step}`, () => acknowledged.length >= goal);
+  });
+  await Promise.all(progress);
+}
+
+function acknowledgedIn(writers: readonly Writer[], database: string): readonly Written[] {
+  return writers.filter((writer) => writer.database === database).flatMap(({ acknowledged }) => acknowledged);
+}
+
+/** Waits until each node's own replicas have all revisions that are acknowledged by now. */
+async function expectNothingLost(nodes: readonly TestNode[], writers: readonly Writer[], step: string) {
+  const checks = strategies.map(async (database) => {
+    const revisions: Record<string, string[]> = {};
+    for (const { id, rev } of acknowledgedIn(writers, database))
+      revisions[id] = [...(revisions[id] ?? []), rev];
+    for (const { name, url } of nodes) {
+      const lacking = async () =>
+        (await untilStatus(200, 'POST', `${url}/${database}/_revs_diff?consistency=eventual`, revisions))
+          .json;
+      const message = `the revisions of ${database} that ${name} lacks ${step}`;
+      await expect.poll(lacking, { message, timeout: catchUpMsMax, interval: 200 }).toEqual({});
+    }
+  });
+  await Promise.all(checks);
+}
+
+/** The leaves and the winner of each document in the node's own replica, by id. */
+async function documentsAt({ url }: TestNode, database: string) {
+  const query = 'style=all_docs&include_docs=true&attachments=true&consistency=eventual';
+  const { json } = await untilStatus(200, 'GET', `${url}/${database}/_changes?${query}`);
+  const rows = json.results as { id: string; changes: { rev: string }[]; doc: object }[];
+  return Object.fromEntries(
+    rows.map(({ changes, doc, id }) => [id, { leaves: changes.map(({ rev }) => rev).toSorted(), doc }]),
+  );
+}
+
+async function expectEqualReplicas(nodes: readonly TestNode[], writers: readonly Writer[]): Promise<void> {
+  for (const database of strategies) {
+    const compare = async () => {
+      const [first, ...others] = await Promise.all(nodes.map((node) => documentsAt(node, database)));
+      for (const other of others) expect(other, database).toEqual(first);
+      return first!;
+    };
+    const documents = await vi.waitFor(compare, { timeout: catchUpMsMax, interval: 200 });
+    for (const { id, lasting } of acknowledgedIn(writers, database))
+      if (lasting !== undefined) expect(documents[id]?.doc, `${database}/${id}`).toMatchObject(lasting);
+  }
+}
+
+async function versionOf({ url }: TestNode): Promise<unknown> {
+  return (await untilStatus(200, 'GET', `${url}/_cluster`)).json.version;
+}
+
+function makeLeader(nodes: readonly TestNode[], node: TestNode): Promise<unknown> {
+  return waitUntil(`${node.name} leads`, async () => {
+    const { leader } = await agreedLeader(nodes);
+    if (leader !== node) await ask('POST', `${leader.url}/_cluster/transfer`, { node: node.name });
+    return leader === node;
+  });
+}
+
+test('a rolling upgrade from the last release loses no acknowledged write, with kills while releases are mixed', async (context) => {
+  const release = lastRelease();
+  if (release === undefined)
+    return context.skip(
+      'git has no history back to the last release here: "git fetch --unshallow" brings it',
+    );
+  const present = builtMain();
+  const upgraded = new Set<string>();
+  const ports = await freePorts(3);
+  const peers = Object.fromEntries(
+    Object.keys(regionOf).map((name, index) => [name, `http://127.0.0.1:${ports[index]}`]),
+  );
+  const nodes = await Promise.all(
+    Object.entries(regionOf).map(([name, region], index) => {
+      const main = () => (upgraded.has(name) ? present : release.main);
+      return harness.startNode({ name, port: ports[index]!, peers, main, flags: ['--region', region] });
+    }),
+  );
+  const [n1, n2, n3] = nodes as [TestNode, TestNode, TestNode];
+  for (const strategy of strategies) await createDatabase(nodes, strategy, `strategy=${strategy}`);
+  await agreedLeader([n1, n2], regionViewOf);
+  expect(await Promise.all(nodes.map(versionOf))).toEqual(nodes.map(() => release.version));
+
+  const { stop, writers } = startWriters(nodes);
+  context.onTestFinished(stop);
+  const expectWorking = async (step: string) => {
+    await untilEachWrites(writers, step);
+    await expectNothingLost(nodes, writers, step);
+  };
+  const upgrade = async (node: TestNode) => {
+    expect(await node.stop()).toBe(0);
+    upgraded.add(node.name);
+    await node.start();
+    await untilStatus(200, 'GET', `${node.url}/readyz`);
+    expect(await versionOf(node)).toBe(version);
+    await expectWorking(`after the upgrade of ${node.name}`);
+  };
+  const killAsLeader = async (node: TestNode) => {
+    await makeLeader(nodes, node);
+    await expectWorking(`while ${node.name} leads`);
+    await node.kill();
+    // The region of two takes no writes without one of its nodes.
+    const others = writers.filter(
+      (writer) => writer.node !== node && (writer.database !== 'multi-leader' || writer.node === n3),
+    );
+    await untilEachWrites(others, `while ${node.name} is dead`);
+    await node.start();
+    await expectWorking(`after the kill of ${node.name}`);
+  };
+
+  await expectWorking('before the upgrade');
+  await upgrade(n1);
+  // Two nodes of the last release follow an upgraded one, and then go on without it.
+  await killAsLeader(n1);
+  await upgrade(n3);
+  // Now the other way round.
+  await killAsLeader(n2);
+  await upgrade(n2);
+
+  await stop();
+  await expectNothingLost(nodes, writers, 'at the end');
+  await expectEqualReplicas(nodes, writers);
+  const counts = strategies.map((database) => `${acknowledgedIn(writers, database).length} ${database}`);
+  console.info(`upgraded from ${release.version} with these acknowledged writes: ${counts.join(', ')}`);
+}, 240_000);
