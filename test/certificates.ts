@@ -1,6 +1,9 @@
-/** Certificates for tests, made by openssl: an authority, and what it gives to nodes on 127.0.0.1. */
+/**
+ * Certificates for tests: an authority, and what it gives to nodes on 127.0.0.1. Node signs but has no writer for X.509, so the
+ * few structures of RFC 5280 that TLS needs are encoded here, and tests need no `openssl`.
+ */
 
-import { execFileSync } from 'node:child_process';
+import { generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -8,7 +11,7 @@ export interface Authority {
   /** Its own certificate: whoever trusts it takes those that it issues. */
   readonly ca: string;
   /** Makes a certificate and its key, in place of those of that name. Gives their files. */
-  issue(name: string, options?: { readonly days?: number; readonly names?: string }): IssuedFiles;
+  issue(name: string, options?: { readonly days?: number }): IssuedFiles;
 }
 
 export interface IssuedFiles {
@@ -16,30 +19,97 @@ export interface IssuedFiles {
   readonly key: string;
 }
 
-const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
-
 /** @param directory where all files go */
 export function createAuthority(directory: string, authority = 'authority'): Authority {
-  const file = (name: string) => join(directory, name);
-  const openssl = (...argv: string[]) => execFileSync('openssl', argv, { stdio: 'pipe' });
-  const [ca, caKey] = [file(`${authority}.pem`), file(`${authority}.key`)];
-  openssl(
-    ...['req', '-x509', ...newKey, '-days', '365', '-subj', `/CN=${authority}`],
-    ...['-keyout', caKey, '-out', ca],
-  );
+  const write = (name: string, text: string | Buffer) => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  const issuer = newParty(authority);
   return {
-    ca,
-    issue: (name, { days = 365, names = 'IP:127.0.0.1,DNS:localhost' } = {}) => {
-      const [cert, key, request, extensions] = ['pem', 'key', 'csr', 'ext'].map((end) =>
-        file(`${name}.${end}`),
-      ) as [string, string, string, string];
-      writeFileSync(extensions, `subjectAltName=${names}\n`);
-      openssl('req', '-new', ...newKey, '-subj', `/CN=${name}`, '-keyout', key, '-out', request);
-      openssl(
-        ...['x509', '-req', '-in', request, '-CA', ca, '-CAkey', caKey, '-CAcreateserial'],
-        ...['-days', String(days), '-extfile', extensions, '-out', cert],
-      );
-      return { cert, key };
+    ca: write(
+      `${authority}.pem`,
+      certificate({ issuer, subject: issuer, days: 365, extension: isAuthority }),
+    ),
+    issue: (name, { days = 365 } = {}) => {
+      const subject = newParty(name);
+      return {
+        cert: write(`${name}.pem`, certificate({ issuer, subject, days, extension: loopbackNames })),
+        key: write(`${name}.key`, subject.privateKey.export({ type: 'pkcs8', format: 'pem' })),
+      };
     },
   };
 }
+
+interface Party {
+  readonly name: Buffer;
+  readonly publicKey: KeyObject;
+  readonly privateKey: KeyObject;
+}
+
+function newParty(name: string): Party {
+  return {
+    name: sequence(der(tags.set, sequence(commonName, der(tags.text, Buffer.from(name))))),
+    ...generateKeyPairSync('ec', { namedCurve: 'prime256v1' }),
+  };
+}
+
+interface Contents {
+  readonly issuer: Party;
+  readonly subject: Party;
+  readonly days: number;
+  readonly extension: Buffer;
+}
+
+function certificate({ issuer, subject, days, extension }: Contents): string {
+  const signed = sequence(
+    der(tags.version, der(tags.integer, Buffer.of(2))),
+    // The first byte keeps the serial number positive.
+    der(tags.integer, Buffer.of(1), randomBytes(15)),
+    ecdsaWithSha256,
+    issuer.name,
+    sequence(time(Date.now()), time(Date.now() + days * 24 * 3_600_000)),
+    subject.name,
+    subject.publicKey.export({ type: 'spki', format: 'der' }),
+    der(tags.extensions, sequence(extension)),
+  );
+  const signature = der(tags.bits, Buffer.of(0), sign('sha256', signed, issuer.privateKey));
+  return new X509Certificate(sequence(signed, ecdsaWithSha256, signature)).toString();
+}
+
+const tags = {
+  ...{ boolean: 0x01, integer: 0x02, bits: 0x03, bytes: 0x04, identifier: 0x06, text: 0x0c, time: 0x17 },
+  ...{ sequence: 0x30, set: 0x31, hostName: 0x82, address: 0x87, version: 0xa0, extensions: 0xa3 },
+};
+
+/** One value in DER: its tag, its length in as few bytes as possible, and its content. */
+function der(tag: number, ...parts: readonly Buffer[]): Buffer {
+  const content = Buffer.concat(parts);
+  const { length } = content;
+  const size =
+    length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
+  return Buffer.concat([Buffer.of(tag, ...size), content]);
+}
+
+const sequence = (...parts: readonly Buffer[]) => der(tags.sequence, ...parts);
+const identifier = (hex: string) => der(tags.identifier, Buffer.from(hex, 'hex'));
+
+/** As `YYMMDDhhmmssZ`. */
+function time(ms: number): Buffer {
+  return der(tags.time, Buffer.from(`${new Date(ms).toISOString().replace(/\D/g, '').slice(2, 14)}Z`));
+}
+
+const commonName = identifier('550403');
+const basicConstraints = identifier('551d13');
+const subjectAltName = identifier('551d11');
+const ecdsaWithSha256 = sequence(identifier('2a8648ce3d040302'));
+
+const yes = der(tags.boolean, Buffer.of(0xff));
+const isAuthority = sequence(basicConstraints, yes, der(tags.bytes, sequence(yes)));
+const loopbackNames = sequence(
+  subjectAltName,
+  der(
+    tags.bytes,
+    sequence(der(tags.address, Buffer.of(127, 0, 0, 1)), der(tags.hostName, Buffer.from('localhost'))),
+  ),
+);

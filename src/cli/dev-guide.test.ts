@@ -55,7 +55,7 @@ test('there are eight things to try, and none breaks a shell', () => {
   const things = thingsToTry(guide);
   expect(things).toHaveLength(8);
   for (const { lines } of things) {
-    const { status, stderr } = spawnSync('bash', ['-n', '-c', lines.join('\n')], { encoding: 'utf8' });
+    const { status, stderr } = spawnSync('sh', ['-n', '-c', lines.join('\n')], { encoding: 'utf8' });
     expect([status, stderr]).toEqual([0, '']);
   }
 });
@@ -90,7 +90,7 @@ test('a word reaches the program as it was, whatever is in it', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (word) => {
       fc.pre(!word.includes('\0'));
-      const { stdout } = spawnSync('bash', ['-c', `printf %s ${shellWord(word)}`], { encoding: 'utf8' });
+      const { stdout } = spawnSync('sh', ['-c', `printf %s ${shellWord(word)}`], { encoding: 'utf8' });
       expect(stdout).toBe(word);
     }),
     { numRuns: 50, examples: [['']], seed: 1 },
