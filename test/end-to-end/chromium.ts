@@ -1,8 +1,7 @@
 /** The browser that is installed on this machine. */
 
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
 import { type Browser, type BrowserContext, chromium } from 'playwright-core';
+import { findBrowser } from '../find-browser.ts';
 
 /** Chromium reads only the last such list, so this one repeats those of Playwright's that keep pages local and navigations plain. */
 const disabledFeatures = [
@@ -40,13 +39,13 @@ const args = [
 ];
 
 export function launchChromium(): Promise<Browser> {
-  return chromium.launch({ executablePath: browserPath(), args });
+  return chromium.launch({ executablePath: findBrowser(), args });
 }
 
 /** A browser that keeps its data in this directory, so that the next one finds it. */
 export function launchProfile(directory: string): Promise<BrowserContext> {
   return chromium.launchPersistentContext(directory, {
-    executablePath: browserPath(),
+    executablePath: findBrowser(),
     args,
     locale: 'en-US',
   });
@@ -60,14 +59,4 @@ export async function killChromium(context: BrowserContext): Promise<void> {
   // Playwright starts a browser as the leader of a group of processes.
   process.kill(-processInfo.find(({ type }) => type === 'browser')!.id, 'SIGKILL');
   await closed;
-}
-
-function browserPath(): string {
-  const names = ['chromium', 'chromium-browser', 'google-chrome'];
-  const directories = (process.env.PATH ?? '').split(delimiter);
-  const found = directories
-    .flatMap((directory) => names.map((name) => join(directory, name)))
-    .find((path) => existsSync(path));
-  if (found === undefined) throw new Error(`none of ${names.join(', ')} is installed`);
-  return found;
 }

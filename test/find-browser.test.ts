@@ -1,0 +1,20 @@
+import { expect, test } from 'vitest';
+import { findBrowser } from './find-browser.ts';
+
+test.each([
+  ['linux', { PATH: '/bin:/home/ann/bin' }, '/home/ann/bin/google-chrome-stable'],
+  ['linux', {}, '/snap/bin/chromium'],
+  ['darwin', {}, '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome'],
+  ['darwin', { HOME: '/Users/ann' }, '/Users/ann/Applications/Chromium.app/Contents/MacOS/Chromium'],
+  ['win32', { PROGRAMFILES: 'C:\\Apps' }, 'C:\\Apps\\Google\\Chrome\\Application\\chrome.exe'],
+  ['win32', { 'PROGRAMFILES(X86)': 'C:\\x86' }, 'C:\\x86\\Microsoft\\Edge\\Application\\msedge.exe'],
+] as const)('finds a browser on %s with %j', (platform, env, installed) => {
+  expect(findBrowser({ platform, env }, (path) => path === installed)).toBe(installed);
+});
+
+test('takes the browser of CHROME_BIN and no other, and says what to do when there is none', () => {
+  const machine = { platform: 'linux', env: { CHROME_BIN: '/mine' } } as const;
+  expect(findBrowser(machine, () => true)).toBe('/mine');
+  expect(() => findBrowser(machine, (path) => path !== '/mine')).toThrow('CHROME_BIN names /mine');
+  expect(() => findBrowser({ platform: 'linux', env: {} }, () => false)).toThrow('set CHROME_BIN');
+});

@@ -1,0 +1,54 @@
+/** Finds the Chromium, Chrome or Edge that is installed on this machine. */
+
+import { existsSync } from 'node:fs';
+import { posix, win32 } from 'node:path';
+
+export interface Machine {
+  readonly platform: NodeJS.Platform;
+  readonly env: NodeJS.ProcessEnv;
+}
+
+export function findBrowser(
+  machine: Machine = process,
+  exists: (path: string) => boolean = existsSync,
+): string {
+  const chosen = machine.env.CHROME_BIN;
+  const found = (chosen ? [chosen] : usualPlaces(machine)).find((path) => exists(path));
+  if (found !== undefined) return found;
+  throw new Error(
+    chosen
+      ? `CHROME_BIN names ${chosen}, which does not exist.`
+      : 'This test needs Chromium, Chrome or Edge. Install one of them, or set CHROME_BIN to its program.',
+  );
+}
+
+function usualPlaces({ platform, env }: Machine): readonly string[] {
+  const { delimiter, join } = platform === 'win32' ? win32 : posix;
+  const within = (folders: readonly (string | undefined)[], names: readonly string[]) =>
+    names.flatMap((name) => folders.flatMap((folder) => (folder ? [join(folder, name)] : [])));
+  const path = env.PATH?.split(delimiter) ?? [];
+  if (platform === 'win32') {
+    const folders = [env.LOCALAPPDATA, env.PROGRAMFILES, env['PROGRAMFILES(X86)']];
+    return [
+      ...within(folders, ['Chromium/Application/chrome.exe', 'Google/Chrome/Application/chrome.exe']),
+      ...within(folders, ['Microsoft/Edge/Application/msedge.exe']),
+      ...within(path, ['chrome.exe', 'msedge.exe']),
+    ];
+  }
+  const commands = [
+    'chromium',
+    'chromium-browser',
+    'google-chrome',
+    'google-chrome-stable',
+    'microsoft-edge',
+  ];
+  if (platform !== 'darwin')
+    return [...within([...path, '/usr/bin', '/snap/bin'], commands), '/opt/google/chrome/chrome'];
+  const apps = ['Chromium', 'Google Chrome', 'Microsoft Edge'].map(
+    (app) => `${app}.app/Contents/MacOS/${app}`,
+  );
+  return [
+    ...within(['/Applications', env.HOME && `${env.HOME}/Applications`], apps),
+    ...within(path, commands),
+  ];
+}
