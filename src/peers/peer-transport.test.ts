@@ -1,4 +1,6 @@
-import { afterEach, expect, test } from 'vitest';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { PeerRefusal } from './peer-acceptor.ts';
@@ -265,8 +267,15 @@ test('a peer that says nothing any more is given up, and found again when it spe
 });
 
 test('closing lets queued messages leave, fails requests, and frees sockets and timers', async () => {
+  const dialled: Socket[] = [];
+  const noteDialled = (message: unknown) => dialled.push((message as { socket: Socket }).socket);
+  subscribe('net.client.socket', noteDialled);
+  onTestFinished(() => void unsubscribe('net.client.socket', noteDialled));
   const { clock, waiting } = countingClock();
   const { n1, n2, begun } = await startHeld(clock);
+  // The process has sockets of other tests too.
+  const own = dialled.filter(({ remotePort }) => remotePort === n1.port || remotePort === n2.port);
+  expect(own).toHaveLength(2);
   const asked = failureOf(n1.transport.request('n2', 16, bytesOf('open'), soon));
   await until(() => expect(begun).toEqual(['open']));
   const texts = Array.from({ length: 500 }, (_, index) => `last ${index} ${'w'.repeat(5_000)}`);
@@ -278,7 +287,7 @@ test('closing lets queued messages leave, fails requests, and frees sockets and 
   await n1.close();
   await n2.close();
   expect(waiting.size).toBe(0);
-  await until(() => expect(process.getActiveResourcesInfo()).not.toContain('TCPSocketWrap'));
+  await until(() => expect([...own, ...n1.sockets, ...n2.sockets].every(({ closed }) => closed)).toBe(true));
 });
 
 test('a second node of a name is refused and told why, as long as the first is there; then it takes its place', async () => {

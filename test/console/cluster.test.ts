@@ -29,7 +29,7 @@ beforeAll(async () => {
   [browser, nodes] = await Promise.all([launchChromium(), Promise.all(starting), makeConsole()]);
   await createDatabase(nodes, 'notes', 'strategy=multi-leader');
 });
-afterAll(() => Promise.all([browser.close(), harness.close()]));
+afterAll(() => Promise.all([browser?.close(), harness.close()]));
 
 const says = (page: Page, text: string | RegExp) => page.locator('.headline', { hasText: text }).waitFor();
 const shows = (page: Page, name: string, text: string) =>

@@ -34,7 +34,7 @@ beforeAll(async () => {
   visitor = await newVisitor(browser);
 }, 120_000);
 
-afterAll(() => Promise.all([browser.close(), site.close()]));
+afterAll(() => Promise.all([browser?.close(), site.close()]));
 
 /** Goes by way of the gallery, so that nothing stays of the last test's run. */
 async function open(hash = '#lab?'): Promise<Page> {

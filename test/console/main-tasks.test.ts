@@ -29,7 +29,7 @@ let browser: Browser;
 beforeAll(async () => {
   browser = await launchChromium();
 });
-afterAll(() => browser.close());
+afterAll(() => browser?.close());
 
 describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
   let site: Site;

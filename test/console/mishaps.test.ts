@@ -38,7 +38,7 @@ beforeAll(async () => {
   );
   await site.call('PUT', '/_replicator/imports', { source: 'inbox', target: 'orders', continuous: true }, 2);
 });
-afterAll(() => Promise.all([browser.close(), site.close()]));
+afterAll(() => Promise.all([browser?.close(), site.close()]));
 
 const addressOf = (place: string) => `${site.proxied}/_console/#/${place}`;
 
