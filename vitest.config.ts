@@ -1,28 +1,40 @@
 import { defineConfig } from 'vitest/config';
 import { closingLine } from './test/closing-line.ts';
 import { LongestFirst } from './test/longest-first.ts';
+import { hasLongVariant, longVariants, type Tier, testFiles, tierOf } from './test/tiers.ts';
 
-export default defineConfig({
-  test: {
-    include: [
-      'src/**/*.test.ts',
-      'test/**/*.test.ts',
-      'bench/**/*.test.ts',
-      'simulation/**/*.test.ts',
-      'examples/**/*.test.ts',
-      'console/**/*.test.ts',
-    ],
-    // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps.
-    maxWorkers: 3,
-    // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
-    isolate: false,
-    setupFiles: ['test/compiled-threads.ts'],
-    restoreMocks: true,
-    sequence: { sequencer: LongestFirst },
-    testTimeout: 30_000,
-    hookTimeout: 30_000,
-    // What is waited for comes at once; a busy machine takes longer than the second that is usual.
-    expect: { poll: { timeout: 20_000 } },
-    reporters: ['default', closingLine],
-  },
+export default defineConfig(({ mode }) => {
+  const isLong = mode === 'long';
+  const files = testFiles();
+  const switches = Object.entries(longVariants).map(([name, [value]]) => [name, process.env[name] ?? value]);
+
+  // Files of different projects never share a worker.
+  const project = (tier: Tier) => ({
+    test: {
+      name: tier,
+      include: files.filter((path) => tierOf(path) === tier && (!isLong || hasLongVariant(path))),
+      env: isLong ? Object.fromEntries(switches) : {},
+      // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
+      isolate: false,
+      setupFiles: ['test/compiled-threads.ts'],
+      restoreMocks: true,
+      unstubEnvs: true,
+      unstubGlobals: true,
+      testTimeout: 30_000,
+      hookTimeout: 30_000,
+      // What is waited for comes at once; a busy machine takes longer than the second that is usual.
+      expect: { poll: { timeout: 20_000 } },
+    },
+  });
+
+  return {
+    test: {
+      projects: [project('daily'), project('rest')],
+      // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps. Long variants fill
+      // the machine alone.
+      maxWorkers: isLong ? 1 : 3,
+      sequence: { sequencer: LongestFirst },
+      reporters: ['default', closingLine({ files, isLong })],
+    },
+  };
 });

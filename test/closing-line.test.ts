@@ -1,13 +1,6 @@
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { TestModule } from 'vitest/node';
-import { closingLine } from './closing-line.ts';
-
-let lines: string[];
-beforeEach(() => {
-  lines = [];
-  vi.spyOn(console, 'log').mockImplementation((line: string) => void lines.push(line));
-});
-afterEach(() => vi.restoreAllMocks());
+import { closingLine, type Suite } from './closing-line.ts';
 
 interface Told {
   readonly state: 'passed' | 'failed' | 'skipped';
@@ -15,35 +8,72 @@ interface Told {
 }
 
 /** As much of a module as the closing line asks for. */
-function moduleOf(results: readonly Told[], errors: readonly Error[] = []): TestModule {
+function moduleOf(
+  results: readonly Told[],
+  { errors = [] as readonly Error[], path = 'src/chosen.test.ts', duration = 0 } = {},
+): TestModule {
   const tests = results.map((result, index) => ({ fullName: `test ${index}`, result: () => result }));
   return {
+    relativeModuleId: path,
     children: { allTests: () => tests },
     state: () => (errors.length > 0 ? 'failed' : 'passed'),
     errors: () => errors,
+    diagnostic: () => ({ duration }),
   } as unknown as TestModule;
 }
 
-const report = (...modules: TestModule[]) => {
-  closingLine.onTestRunEnd?.(modules, [], 'passed');
+const daily = 'src/node.test.ts';
+const rest = 'test/end-to-end/limits.test.ts';
+
+function report(modules: TestModule[], suite: Suite = { files: [daily, rest], isLong: false }): string[] {
+  const lines: string[] = [];
+  vi.spyOn(console, 'log').mockImplementation((line: string) => void lines.push(line));
+  closingLine(suite).onTestRunEnd?.(modules, [], 'passed');
   return lines;
-};
+}
 
 test('the last line counts what passed and failed, modules that did not load among it', () => {
   const results = [{ state: 'passed' }, { state: 'failed' }, { state: 'passed' }] as const;
-  expect(report(moduleOf(results), moduleOf([], [new Error('syntax')]))).toEqual(['2 passed, 2 failed']);
+  expect(report([moduleOf(results), moduleOf([], { errors: [new Error('syntax')] })])).toEqual([
+    '2 passed, 2 failed',
+  ]);
 });
 
 test('what was skipped is named with its reason', () => {
-  const results = [{ state: 'skipped', note: 'needs root\n' }, { state: 'skipped' }] as const;
-  expect(report(moduleOf(results))).toEqual([
-    'NOT TESTED HERE: test 0 (needs root)',
-    'NOT TESTED HERE: test 1',
+  const results = [{ state: 'skipped' }, { state: 'skipped', note: 'needs root\n' }] as const;
+  expect(report([moduleOf(results)])).toEqual([
+    'NOT TESTED HERE: test 0',
+    'NOT TESTED HERE: test 1 (needs root)',
     '0 passed, 0 failed, 2 skipped',
   ]);
 });
 
-test('what a filter left out is only counted', () => {
-  const results = Array.from({ length: 41 }, () => ({ state: 'skipped' }) as const);
-  expect(report(moduleOf(results))).toEqual(['0 passed, 0 failed, 41 skipped']);
+test('what a filter left out is only counted, but a reason is told for any number of tests', () => {
+  const filtered = Array<Told>(41).fill({ state: 'skipped' });
+  const long = Array<Told>(50).fill({ state: 'skipped', note: 'takes long' });
+  expect(report([moduleOf([...filtered, ...long])])).toEqual([
+    'NOT TESTED HERE: 50 tests of src/chosen.test.ts (takes long)',
+    '0 passed, 0 failed, 91 skipped',
+  ]);
+});
+
+test('a run of a whole tier names the commands for the other tests', () => {
+  const long = 'LEFT OUT: the long variants of 1 files: npm run test:long';
+  expect(report([moduleOf([], { path: daily })])).toEqual([
+    expect.stringMatching(/^LEFT OUT: 1 files with .*: npm run test:rest$/),
+    long,
+    '0 passed, 0 failed',
+  ]);
+  const ofRest = [moduleOf([], { path: rest })];
+  expect(report(ofRest)).toEqual([long, '0 passed, 0 failed']);
+  expect(report(ofRest, { files: [daily, rest], isLong: true })).toEqual(['0 passed, 0 failed']);
+});
+
+test('a run of many files names the ten slowest', () => {
+  const modules = Array.from({ length: 12 }, (_, at) =>
+    moduleOf([], { path: `f${at}`, duration: at * 1_000 }),
+  );
+  const lines = report(modules);
+  expect(lines.slice(0, 3)).toEqual(['The slowest files:', '   11 s  f11', '   10 s  f10']);
+  expect(lines.slice(10)).toEqual(['    2 s  f2', '0 passed, 0 failed']);
 });

@@ -1,30 +1,73 @@
-import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import type { Reporter, TestModule } from 'vitest/node';
+import { hasLongVariant, tierOf } from './tiers.ts';
 
-/** Beyond this many, tests were left out by a filter on the command line, not by what the machine lacks. */
+/** When more tests than this are skipped without a reason, a filter on the command line left them out. */
 const namedMax = 40;
+const slowestCount = 10;
+
+export interface Suite {
+  /** The test files of all tiers. */
+  readonly files: readonly string[];
+  readonly isLong: boolean;
+}
 
 /**
- * Ends a run with one plain line, `12 passed, 0 failed`, for readers who see only the tail of a log; before it stands what
- * was skipped, so that nobody takes for tested what this machine could not test.
+ * Ends a run with one plain line, `12 passed, 0 failed`, for readers who see only the tail of a log. Before it stand the slowest
+ * files and everything that was left out, so that nobody takes for tested what this run did not test.
  */
-export const closingLine: Reporter = {
-  onTestRunEnd(modules: readonly TestModule[], unhandledErrors) {
-    const tests = modules.flatMap((module) => [...module.children.allTests()]);
-    const count = (state: string) => tests.filter((test) => test.result().state === state).length;
-    // A module that fails to load has no tests to count, and an error outside of any test counts as well.
-    const broken = modules.filter(
-      (module) => module.state() === 'failed' && module.errors().length > 0,
-    ).length;
-    const skipped = tests.filter((test) => test.result().state === 'skipped');
-    const failed = count('failed') + broken + unhandledErrors.length;
-    if (skipped.length <= namedMax) for (const test of skipped) console.log(`NOT TESTED HERE: ${told(test)}`);
-    const left = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
-    console.log(`${count('passed')} passed, ${failed} failed${left}`);
-  },
-};
+export function closingLine(suite: Suite): Reporter {
+  return {
+    onTestRunEnd(modules, unhandledErrors) {
+      const tests = modules.flatMap((module) => [...module.children.allTests()]);
+      const count = (state: string) => tests.filter((test) => test.result().state === state).length;
+      // A module that fails to load has no tests to count, and an error outside of any test counts as well.
+      const broken = modules.filter((module) => module.state() === 'failed' && module.errors().length > 0);
+      const failed = count('failed') + broken.length + unhandledErrors.length;
+      const left = count('skipped') > 0 ? `, ${count('skipped')} skipped` : '';
+      for (const line of [...slowest(modules), ...skipped(modules), ...leftOut(modules, suite)])
+        console.log(line);
+      console.log(`${count('passed')} passed, ${failed} failed${left}`);
+    },
+  };
+}
 
-function told(test: TestCase): string {
-  const result = test.result();
-  const note = result.state === 'skipped' ? result.note : undefined;
-  return note === undefined ? test.fullName : `${test.fullName} (${note.trim()})`;
+function slowest(modules: readonly TestModule[]): readonly string[] {
+  if (modules.length <= slowestCount) return [];
+  const lines = modules
+    .map((module) => ({ path: module.relativeModuleId, ms: module.diagnostic().duration }))
+    .sort((one, other) => other.ms - one.ms)
+    .slice(0, slowestCount)
+    .map(({ path, ms }) => `${(ms / 1_000).toFixed(0).padStart(5)} s  ${path}`);
+  return ['The slowest files:', ...lines];
+}
+
+/** The tests of one file that give the same reason share a line. */
+function skipped(modules: readonly TestModule[]): readonly string[] {
+  const unexplained: string[] = [];
+  const explained = modules.flatMap((module) => {
+    const namesByReason = new Map<string, string[]>();
+    for (const test of module.children.allTests()) {
+      const result = test.result();
+      if (result.state !== 'skipped') continue;
+      if (result.note === undefined) unexplained.push(test.fullName);
+      else namesByReason.set(result.note, [...(namesByReason.get(result.note) ?? []), test.fullName]);
+    }
+    return [...namesByReason].map(([reason, names]) => {
+      const what = names.length === 1 ? names[0] : `${names.length} tests of ${module.relativeModuleId}`;
+      return `${what} (${reason.trim()})`;
+    });
+  });
+  const named = unexplained.length <= namedMax ? [...unexplained, ...explained] : explained;
+  return named.map((text) => `NOT TESTED HERE: ${text}`);
+}
+
+/** Says nothing after a run of chosen files: the person who chose them knows that there are others. */
+function leftOut(modules: readonly TestModule[], { files, isLong }: Suite): readonly string[] {
+  const ran = new Set(modules.map((module) => module.relativeModuleId));
+  const missed = (tier: string) => files.filter((path) => tierOf(path) === tier && !ran.has(path)).length;
+  const [daily, rest] = [missed('daily'), missed('rest')];
+  if (isLong || (daily > 0 && rest > 0)) return [];
+  const others = `LEFT OUT: ${rest} files with processes, browsers, faulty disks and the package: npm run test:rest`;
+  const long = `LEFT OUT: the long variants of ${files.filter(hasLongVariant).length} files: npm run test:long`;
+  return rest > 0 ? [others, long] : [long];
 }

@@ -9,13 +9,19 @@ const longest = [
   'test/scenarios/simulation.test.ts',
   'test/package.test.ts',
   'test/client/suite.test.ts',
+  'test/client/browser.test.ts',
   'test/apps/',
   'test/console/',
   'test/device/',
   'test/end-to-end/',
   'test/client/',
+  'src/indexes/indexes.test.ts',
+  'src/multi-leader/regions/region.test.ts',
   'test/scenarios/',
   'test/conformance/',
+  'src/log/',
+  'src/database/',
+  'simulation/jobs.test.ts',
 ];
 
 export class LongestFirst extends BaseSequencer {

@@ -37,6 +37,7 @@ export async function mountSmallDisk(megabytes: number): Promise<SmallDisk | str
     await run('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tercet-test', path]);
   } catch (error) {
     await rm(path, { recursive: true });
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') throw error;
     return `mounting a small disk needs root: ${String(error)}`;
   }
   const remove = async (): Promise<void> => {
@@ -97,11 +98,7 @@ export async function buildFailingDisk(directory: string): Promise<FailingDisk |
   const library = join(directory, 'faulty.so');
   const faults = join(directory, 'faults');
   await writeFile(source, faultySource);
-  try {
-    await run('cc', ['-shared', '-fPIC', '-o', library, source, '-ldl']);
-  } catch (error) {
-    return `a failing disk needs a C compiler: ${String(error)}`;
-  }
+  await run('cc', ['-shared', '-fPIC', '-o', library, source, '-ldl']);
   return diskWith(library, faults);
 }
 

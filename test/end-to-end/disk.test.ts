@@ -32,8 +32,9 @@ function mountSmallDisk(): string | undefined {
     const options = ['-t', 'tmpfs', '-o', `size=${diskMegabytes}m`, 'tmpfs', directory];
     execFileSync('mount', options, { stdio: 'ignore' });
     return directory;
-  } catch {
+  } catch (error) {
     rmdirSync(directory);
+    if (process.platform === 'linux' && (error as NodeJS.ErrnoException).code === 'ENOENT') throw error;
     return undefined;
   }
 }

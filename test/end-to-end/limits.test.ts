@@ -10,14 +10,16 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, type TestContext, test } from 'vitest';
 import { limits } from '../../src/config.ts';
 import { freePorts } from '../ports.ts';
+import { onlyInLongRuns } from '../tiers.ts';
 import { openHarness, type TestNode, waitUntil } from './harness.ts';
 import { connectTo, readReply } from './raw-http.ts';
 import { agreedLeader, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
 
 const isLarge = process.env.TERCET_LARGE !== undefined;
+const skipUnlessLarge = (context: TestContext) => context.skip(!isLarge, onlyInLongRuns);
 const largeMsMax = 400_000;
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 
@@ -150,7 +152,9 @@ describe.each(strategies)('%s', (strategy) => {
   });
 });
 
-describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (strategy) => {
+describe.each(strategies)('large, %s', { timeout: largeMsMax }, (strategy) => {
+  beforeEach(skipUnlessLarge);
+
   test('queries have the most conditions, shown fields and fields of an index', async () => {
     const database = await newDatabase(strategy);
     const having = (count: number) => Object.fromEntries(names(count).map((name) => [name, 1]));
@@ -272,70 +276,69 @@ describe.each(isLarge ? strategies : [])('large, %s', { timeout: largeMsMax }, (
   });
 });
 
-if (isLarge)
-  test('unread answers fill their three quarters of the memory, and arrive whole', {
-    timeout: largeMsMax,
-  }, async () => {
+test('unread answers fill their three quarters of the memory, and arrive whole', {
+  timeout: largeMsMax,
+}, async (context) => {
+  skipUnlessLarge(context);
+  const database = await newDatabase('single-leader');
+  const largest = documentOf(limits.documentBytesMax);
+  await ask('PUT', `${database}/largest`, largest);
+  await untilEverywhere(database, 1);
+  const answers: IncomingMessage[] = [];
+  while ((answers.length + 1) * limits.documentBytesMax < 0.75 * limits.answerMemoryBytesMax)
+    answers.push(await send('GET', `${database}/largest`));
+  for (const answer of answers) expect(JSON.parse(await text(answer)).text.length).toBe(largest.text.length);
+});
+
+describe.concurrent('a slow client', { timeout: largeMsMax }, () => {
+  beforeEach(skipUnlessLarge);
+  const almost = 0.85;
+
+  test('takes its time for a head', async () => {
+    const socket = await connectTo(follower.port);
+    socket.write('GET / HTTP/1.1\r\n');
+    await pause(almost * limits.headerTimeMsMax);
+    socket.write('Host: localhost\r\n\r\n');
+    expect((await readReply(socket))?.status).toBe(200);
+    socket.destroy();
+  });
+
+  test.each(strategies)('takes its time for a body, %s', async (strategy) => {
+    async function* body() {
+      yield '{"docs":[{}';
+      await pause(almost * limits.requestTimeMsMax);
+      yield ']}';
+    }
+    await ask('POST', `${await newDatabase(strategy)}/_bulk_docs`, Readable.from(body()));
+  });
+
+  test('takes its time for an answer', async () => {
     const database = await newDatabase('single-leader');
-    const largest = documentOf(limits.documentBytesMax);
-    await ask('PUT', `${database}/largest`, largest);
-    await untilEverywhere(database, 1);
-    const answers: IncomingMessage[] = [];
-    while ((answers.length + 1) * limits.documentBytesMax < 0.75 * limits.answerMemoryBytesMax)
-      answers.push(await send('GET', `${database}/largest`));
-    for (const answer of answers)
-      expect(JSON.parse(await text(answer)).text.length).toBe(largest.text.length);
+    await ask('PUT', `${database}/largest`, documentOf(limits.documentBytesMax));
+    const answer = await send('GET', `${database}/largest`);
+    await pause(almost * limits.answerTimeMsMax);
+    expect((await text(answer)).length).toBeGreaterThan(limits.documentBytesMax);
   });
 
-if (isLarge)
-  describe.concurrent('a slow client', { timeout: largeMsMax }, () => {
-    const almost = 0.85;
-
-    test('takes its time for a head', async () => {
-      const socket = await connectTo(follower.port);
-      socket.write('GET / HTTP/1.1\r\n');
-      await pause(almost * limits.headerTimeMsMax);
-      socket.write('Host: localhost\r\n\r\n');
-      expect((await readReply(socket))?.status).toBe(200);
-      socket.destroy();
-    });
-
-    test.each(strategies)('takes its time for a body, %s', async (strategy) => {
-      async function* body() {
-        yield '{"docs":[{}';
-        await pause(almost * limits.requestTimeMsMax);
-        yield ']}';
-      }
-      await ask('POST', `${await newDatabase(strategy)}/_bulk_docs`, Readable.from(body()));
-    });
-
-    test('takes its time for an answer', async () => {
-      const database = await newDatabase('single-leader');
-      await ask('PUT', `${database}/largest`, documentOf(limits.documentBytesMax));
-      const answer = await send('GET', `${database}/largest`);
-      await pause(almost * limits.answerTimeMsMax);
-      expect((await text(answer)).length).toBeGreaterThan(limits.documentBytesMax);
-    });
-
-    test('gets a heartbeat on an idle feed, which stays open', async ({ expect }) => {
-      const database = await newDatabase('single-leader');
-      const answer = await send('GET', `${database}/_changes?feed=continuous&heartbeat=true`);
-      const parts: string[] = [];
-      answer.on('data', (part) => parts.push(String(part)));
-      await pause(almost * limits.changesHeartbeatMsDefault);
-      expect(parts).toEqual([]);
-      await once(answer, 'data');
-      expect(parts).toEqual(['\n']);
-      await ask('PUT', `${database}/news`, {});
-      await expect.poll(() => parts.join('')).toContain('"news"');
-      answer.destroy();
-    });
-
-    test('hears of a change at the end of a long poll', async () => {
-      const database = await newDatabase('single-leader');
-      const answer = await send('GET', `${database}/_changes?feed=longpoll`);
-      await pause(almost * limits.changesTimeoutMsDefault);
-      await ask('PUT', `${database}/news`, {});
-      expect(await text(answer)).toContain('"news"');
-    });
+  test('gets a heartbeat on an idle feed, which stays open', async ({ expect }) => {
+    const database = await newDatabase('single-leader');
+    const answer = await send('GET', `${database}/_changes?feed=continuous&heartbeat=true`);
+    const parts: string[] = [];
+    answer.on('data', (part) => parts.push(String(part)));
+    await pause(almost * limits.changesHeartbeatMsDefault);
+    expect(parts).toEqual([]);
+    await once(answer, 'data');
+    expect(parts).toEqual(['\n']);
+    await ask('PUT', `${database}/news`, {});
+    await expect.poll(() => parts.join('')).toContain('"news"');
+    answer.destroy();
   });
+
+  test('hears of a change at the end of a long poll', async () => {
+    const database = await newDatabase('single-leader');
+    const answer = await send('GET', `${database}/_changes?feed=longpoll`);
+    await pause(almost * limits.changesTimeoutMsDefault);
+    await ask('PUT', `${database}/news`, {});
+    expect(await text(answer)).toContain('"news"');
+  });
+});

@@ -45,17 +45,12 @@ export interface SettableClocks {
   set(process: { readonly pid: number }, hours: number): void;
 }
 
-/** Undefined where they cannot be: without Linux or a C compiler. */
+/** Undefined where they cannot be: without Linux. */
 export async function settableClocks(directory: string): Promise<SettableClocks | undefined> {
+  if (process.platform !== 'linux') return undefined;
   const library = join(directory, 'clock.so');
   writeFileSync(join(directory, 'clock.c'), source);
-  try {
-    if (process.platform !== 'linux') return undefined;
-    const files = ['-o', library, join(directory, 'clock.c'), '-ldl'];
-    await run('cc', ['-shared', '-fPIC', ...files]);
-  } catch {
-    return undefined;
-  }
+  await run('cc', ['-shared', '-fPIC', '-o', library, join(directory, 'clock.c'), '-ldl']);
   return {
     environment: { LD_PRELOAD: library, CLOCKS: directory },
     set: ({ pid }, hours) => writeFileSync(join(directory, String(pid)), String(hours * 3_600)),

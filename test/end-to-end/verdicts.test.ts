@@ -10,6 +10,7 @@ import { english } from '../../src/overview/core/sentences.ts';
 import { type Verdict, verdictOf } from '../../src/overview/core/verdict.ts';
 import { buildFailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
+import { onlyInLongRuns } from '../tiers.ts';
 import { startCuttableCluster } from './cuttable-network.ts';
 import { type NodeOptions, openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
@@ -18,7 +19,8 @@ const harness = openHarness();
 afterEach(() => harness.close());
 
 const isAll = process.env.TERCET_FAULTS === 'all';
-const slow = (name: string, run: TestFunction) => isAll && test(name, run);
+const slow = (name: string, run: TestFunction) =>
+  test(name, (context) => (isAll ? run(context) : context.skip(onlyInLongRuns)));
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 type Three = readonly [TestNode, TestNode, TestNode];
 

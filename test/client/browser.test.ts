@@ -1,0 +1,76 @@
+/** The cases of cases.ts in Chromium, in a page of another origin than the node's. */
+
+import { readFileSync } from 'node:fs';
+import type { Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { openNode } from '../../src/node.ts';
+import { launchChromium } from '../end-to-end/chromium.ts';
+import { cases } from './cases.ts';
+import { FaultyLine, serve } from './faulty-line.ts';
+import { pageBundle } from './page-bundle.ts';
+import { admin, Scene } from './scene.ts';
+
+const opened: { close(): unknown }[] = [];
+let url: string;
+let page: Page;
+
+function closedAtEnd<Part extends { close(): unknown }>(part: Part): Part {
+  opened.push(part);
+  return part;
+}
+
+beforeAll(async () => {
+  const node = closedAtEnd(
+    await openNode({
+      admins: { [admin.name]: admin.password },
+      corsOrigins: ['loopback'],
+      logLevel: 'error',
+      memory: true,
+      listen: false,
+    }),
+  );
+  url = closedAtEnd(await serve(new FaultyLine().to(node.fetch))).url;
+  const site = closedAtEnd(
+    await serve(async () => new Response('<main></main>', { headers: { 'content-type': 'text/html' } })),
+  );
+  page = await closedAtEnd(await launchChromium()).newPage();
+  await page.goto(site.url);
+  const program = "export * from './test/client/cases.ts'; export * from './test/client/scene.ts';";
+  await page.addScriptTag({ content: pageBundle(program, { globalName: 'suite' }) });
+});
+afterAll(async () => {
+  for (const each of opened.reverse()) await each.close();
+});
+
+it.each(Object.keys(cases))('%s', (name) =>
+  page.evaluate(`suite.cases[${JSON.stringify(name)}](new suite.Scene(${JSON.stringify([url])}))`),
+);
+
+it('renders the component of docs/client.md', async () => {
+  const { tercet } = new Scene([url]);
+  await tercet.createDatabase('tasks');
+  const tasks = tercet.database('tasks');
+  await tasks.setAccess({ members: {} });
+  await tasks.add({ title: 'sow', done: true });
+  const manual = readFileSync(new URL('../../docs/client.md', import.meta.url), 'utf8');
+  const component = /^```tsx\n(.*?)^```/ms
+    .exec(manual)![1]!
+    .replace(/'tercet\/(\w+)'/g, "'./src/client/$1.ts'")
+    .replace('http://127.0.0.1:5984', url);
+  const program = `${component}
+      import { createRoot } from 'react-dom/client';
+      const root = createRoot(document.querySelector('main'));
+      globalThis.show = (done) => root.render(<Tasks done={done} />);`;
+  // Preact has React's hooks, and the examples bring it along.
+  const alias = { react: 'preact/compat', 'react-dom': 'preact/compat' };
+  await page.addScriptTag({ content: pageBundle(program, { alias, jsx: 'automatic' }) });
+  const shown = () => expect.poll(() => page.textContent('main'));
+  await page.evaluate('show(true)');
+  await shown().toBe('sow');
+  await page.evaluate('show(false)');
+  await shown().toBe('');
+  await tasks.add({ title: 'reap', done: false });
+  await shown().toBe('reap');
+  await tercet.deleteDatabase('tasks');
+  await shown().toContain('404');
+});

@@ -1,0 +1,17 @@
+/** `kill -9` of the leader of three real nodes, in the middle of a load. `TERCET_ROUNDS=20` says how often. */
+
+import { afterAll, beforeAll } from 'vitest';
+import { openHarness, type TestNode } from './harness.ts';
+import { kill, testLeaderFault } from './leader-faults.ts';
+import { createLedger } from './single-leader-cluster.ts';
+
+const harness = openHarness();
+let nodes: readonly TestNode[];
+
+beforeAll(async () => {
+  nodes = await harness.startCluster(3, { flags: ['--region', 'seoul'] });
+  await createLedger(nodes);
+}, 60_000);
+afterAll(() => harness.close());
+
+testLeaderFault(kill, () => nodes);

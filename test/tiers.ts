@@ -1,0 +1,86 @@
+/**
+ * Which command runs which tests. Each file belongs to one of two tiers by its path:
+ *
+ *   daily   `npm test`            needs nothing but Node and git
+ *   rest    `npm run test:rest`   processes, browsers, faulty disks and the package
+ *
+ * Some files of both tiers have long variants, which `npm run test:long` runs.
+ */
+
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export type Tier = 'daily' | 'rest';
+
+/** The longest of these beginnings that a path has decides. A path with none of them is daily. */
+export const tierByPlace: Readonly<Record<string, Tier>> = {
+  'test/apps/': 'rest',
+  'test/ci.': 'rest',
+  'test/client/browser.': 'rest',
+  'test/client/failover.': 'rest',
+  'test/conformance/store-faults.': 'rest',
+  'test/console/': 'rest',
+  'test/device/browser.': 'rest',
+  'test/device/stored-data.': 'rest',
+  'test/end-to-end/': 'rest',
+  'test/package.': 'rest',
+  // Real clients.
+  'test/end-to-end/nano.': 'daily',
+  'test/end-to-end/pouchdb.': 'daily',
+  'test/end-to-end/rxdb.': 'daily',
+  // One `kill -9` for each strategy.
+  'test/end-to-end/kill.': 'daily',
+  'test/end-to-end/leaderless-failures.': 'daily',
+  'test/end-to-end/single-leader-kill.': 'daily',
+};
+
+/** The variables that make tests longer: the value for a long run, and the beginnings of the paths of those tests. */
+export const longVariants: Readonly<Record<string, readonly [value: string, ...places: string[]]>> = {
+  APPS_LOOKS: ['all', 'test/apps/'],
+  CLIENT_ROUNDS: ['10', 'test/client/failover.'],
+  TERCET_CUT_MS: ['30000', 'test/end-to-end/regions.'],
+  TERCET_FAULTS: ['all', 'test/end-to-end/verdicts.'],
+  TERCET_LAB_SEEDS: ['60', 'simulation/laboratory/'],
+  TERCET_LARGE: ['yes', 'test/end-to-end/limits.', 'test/console/laboratory.'],
+  TERCET_MERGE_SEEDS: ['1000', 'src/document/text/merged-text.'],
+  TERCET_ROUNDS: [
+    '10',
+    'test/end-to-end/leaderless-failures.',
+    'test/end-to-end/rolling-restart.',
+    'test/end-to-end/single-leader-failover.',
+    'test/end-to-end/single-leader-kill.',
+    'test/end-to-end/single-leader.',
+  ],
+  TERCET_SCREENS: ['all', 'test/console/'],
+  TERCET_TEXT_RUNS: ['200', 'test/conformance/http-texts.'],
+  TRIAL_DOCUMENTS: ['30000', 'test/end-to-end/replacing-nodes.'],
+};
+
+/** The reason that a test gives when only a long run has time for it. */
+export const onlyInLongRuns = 'takes long: npm run test:long';
+
+export function tierOf(path: string): Tier {
+  const places = Object.keys(tierByPlace).filter((place) => path.startsWith(place));
+  const [longest] = places.sort((one, other) => other.length - one.length);
+  return longest === undefined ? 'daily' : tierByPlace[longest]!;
+}
+
+export function hasLongVariant(path: string): boolean {
+  return Object.values(longVariants).some(([, ...places]) => places.some((place) => path.startsWith(place)));
+}
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+
+/** The TypeScript files of the project, as paths from its root with forward slashes. */
+export function sourceFiles(folder = ''): readonly string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    if (/^(\.|node_modules$|dist$)/.test(entry.name)) return [];
+    if (entry.isDirectory()) return sourceFiles(`${folder}${entry.name}/`);
+    return entry.name.endsWith('.ts') ? [`${folder}${entry.name}`] : [];
+  });
+}
+
+export function testFiles(): readonly string[] {
+  return sourceFiles().filter((path) => path.endsWith('.test.ts'));
+}
