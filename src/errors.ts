@@ -203,7 +203,23 @@ export function isErrorCode(text: string): text is ErrorCode {
 /** The effect of a failed request on the data: `did_not_happen` is a promise, `unknown` asks the caller to look. */
 export type WriteOutcome = 'did_not_happen' | 'unknown';
 
+/**
+ * Tells refusals with the same `error` apart, so that no caller has to read the sentence. Nodes send it as `Tercet-Subcode`.
+ * CouchDB has `missing` and `deleted` as the whole `reason`, so these two need no header.
+ */
+export type Subcode =
+  | 'missing'
+  | 'deleted'
+  | 'no_database'
+  | 'session_unreadable'
+  | 'session_not_reached'
+  | 'learner_lags';
+
+/** The trouble with a node's disk, as `disk_code` in the node's status. */
+export type DiskCode = 'disk_full' | 'disk_failure' | 'disk_silent' | 'too_many_open_files' | 'lost_writes';
+
 export interface FailureDetails {
+  readonly subcode?: Subcode | undefined;
   readonly retryAfterSeconds?: number;
   /** The name of the limit that refuses the request, as the table of limits has it. */
   readonly limit?: string;
@@ -220,6 +236,7 @@ export class TercetError extends Error {
   readonly retryAfterSeconds: number | undefined;
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
+  declare readonly subcode: Subcode | undefined;
 
   constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: FailureDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
@@ -230,6 +247,7 @@ export class TercetError extends Error {
     this.reason = reason ?? row.reason;
     this.retryAfterSeconds = details.retryAfterSeconds;
     this.limit = details.limit;
+    this.subcode = details.subcode;
     this.writeOutcome = code === 'write_outcome_unknown' ? 'unknown' : 'did_not_happen';
   }
 }
@@ -239,6 +257,10 @@ export function failure(code: ErrorCode, reason?: string, details?: FailureDetai
   // Other nodes and threads pass on only the code and the reason.
   const implied = code === 'quota_exceeded' ? { limit: 'couch_peruser/bytes_max' } : undefined;
   return new TercetError(code, table[code], reason, details ?? implied);
+}
+
+export function noDatabase(): TercetError {
+  return failure('not_found', 'Database does not exist.', { subcode: 'no_database' });
 }
 
 /** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */

@@ -4,6 +4,7 @@
  */
 
 import { dictionary } from '../../examples/shared/language.ts';
+import { subcodeInWords } from '../../src/error-words.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
 import { person, untilSignedIn } from './session.ts';
@@ -44,6 +45,11 @@ export class Refusal extends Error {
     this.status = status;
     this.headers = headers;
   }
+}
+
+/** Whether a read found only the deletion of a document. */
+export function isDeletion(error: unknown): boolean {
+  return error instanceof Refusal && subcodeInWords(error.status, error.message) === 'deleted';
 }
 
 export function hasStatus(error: unknown, status: number): boolean {

@@ -1,7 +1,7 @@
 /** A document while a person has it open: the stored revision, the draft above it, and the writes. */
 
 import { batch, type Signal, signal } from '@preact/signals';
-import { hasStatus } from '../api/requests.ts';
+import { hasStatus, isDeletion } from '../api/requests.ts';
 import { type Address, readStored, type Stored, type Written, writeStored } from '../documents/stored.ts';
 import { words } from '../documents/words.ts';
 import { type Draft, draftOf, type Typed } from '../json/drafts.ts';
@@ -14,7 +14,7 @@ export async function readPresent(address: Address): Promise<Stored> {
     return await readStored(address);
   } catch (error) {
     if (!hasStatus(error, 404)) throw error;
-    if ((error as Error).message !== 'deleted') throw new Error(words().missing, { cause: error });
+    if (!isDeletion(error)) throw new Error(words().missing, { cause: error });
     return readStored(address, (await readHistory(address, 0)).rev);
   }
 }

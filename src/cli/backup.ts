@@ -207,8 +207,8 @@ async function askForBackup(node: RunningNode, database: string | undefined): Pr
       headers: { 'accept-encoding': 'identity' },
     });
   } catch (error) {
-    // A missing database has another reason than a missing route.
-    if (!(error instanceof RunningNodeError) || error.answer?.reason !== 'missing') throw error;
+    // A missing database has another subcode than a missing route.
+    if (!(error instanceof RunningNodeError) || error.answer?.subcode !== 'missing') throw error;
     throw new RunningNodeError(
       `${node.url} runs a release without backups. Stop the node, copy its data directory, and start it again; or name an upgraded node with --url.`,
     );

@@ -115,10 +115,10 @@ type Answer = NonNullable<RunningNodeError['answer']>;
 function passing(): (answer: Answer) => boolean {
   let refusals = 0;
   let unledSince: number | undefined;
-  return ({ error, reason, status }) => {
+  return ({ error, status, subcode }) => {
     unledSince = error === 'no_leader' ? (unledSince ?? performance.now()) : undefined;
     if (unledSince !== undefined && performance.now() - unledSince >= leaderMsMax) return false;
-    if (status === 412 && /caught up/.test(reason)) return true;
+    if (subcode === 'learner_lags') return true;
     refusals += 1;
     return status === 503 && refusals < refusalsMax;
   };
@@ -152,7 +152,7 @@ export async function plannedRemoval(
   const plan = await node
     .json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax })
     .catch((error: unknown) => {
-      if (!(error instanceof RunningNodeError) || error.answer?.reason !== 'missing') throw error;
+      if (!(error instanceof RunningNodeError) || error.answer?.subcode !== 'missing') throw error;
       throw new RunningNodeError(
         `${node.url} runs a release without this dry run: name another node with --url.`,
       );

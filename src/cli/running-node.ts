@@ -49,7 +49,7 @@ interface CallOptions {
 export class RunningNodeError extends Error {
   override readonly name = 'RunningNodeError';
   /** The error that the node answered, in the words of its API; undefined when it did not answer. */
-  readonly answer: { readonly status: number; readonly error: string; readonly reason: string } | undefined;
+  readonly answer: Pick<RequestError, 'status' | 'error' | 'reason' | 'subcode'> | undefined;
 
   constructor(message: string, answer?: RunningNodeError['answer']) {
     super(message);

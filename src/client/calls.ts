@@ -203,7 +203,7 @@ export class Calls {
       }
       const round = ++failures / addresses.length;
       // A position can be lost for good, with the only node that had it. A client that was promised a session is told once.
-      if (round >= 1 && hasStatus(failure, 503) && failure.reason.includes('Tercet-After')) {
+      if (round >= 1 && hasStatus(failure, 503) && failure.subcode === 'session_not_reached') {
         this.session.forget(database!);
         if (this.options.strict || 'session' in this.options) break;
       }
@@ -216,7 +216,7 @@ export class Calls {
     if (!(failure instanceof RequestError))
       throw new NoAnswerError(failure, asking.mayHaveArrived ? 'unknown' : 'did_not_happen');
     throw asking.mayHaveArrived
-      ? new RequestError(failure.status, failure.error, failure.reason, 'unknown')
+      ? new RequestError(failure.status, failure.error, failure.reason, 'unknown', failure.subcode)
       : failure;
   }
 
@@ -230,17 +230,18 @@ export class Calls {
     const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = asking;
     const after = mayBeOld ? undefined : this.session.after(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
-    const send = (own: RequestOptions) =>
-      address.respond(method, path, {
-        ...options,
-        content: asking.upload?.content() ?? options.content,
-        ...own,
-      });
-    let response = await send({ query, headers });
+    const content = asking.upload?.content() ?? options.content;
+    const response = await address.respond(method, path, { ...options, content, query, headers });
     this.#wasAnswered = true;
-    // A node of an earlier version cannot read every position. Its default consistency is the strongest that it has.
-    if (after && response.status === 400 && (await response.clone().text()).includes('Tercet-After'))
-      response = await send({ query: { ...query, consistency: undefined } });
+    // A session may come from a cookie, which can hold anything.
+    if (
+      after &&
+      response.status === 400 &&
+      (await errorOf(response.clone())).subcode === 'session_unreadable'
+    ) {
+      this.session.forget(database);
+      return this.#send(address, path, asking, options);
+    }
     const position = response.headers.get('tercet-position');
     if (position) {
       this.#knowsKeys = true;

@@ -1,5 +1,7 @@
 /** The errors of the client. Each says whether a write may have happened. */
 
+import type { Subcode } from '../errors.ts';
+
 export type WriteOutcome = 'did_not_happen' | 'unknown';
 
 /** Any failure of a call, apart from an abort and from errors of the program's own functions. */
@@ -23,13 +25,16 @@ export class RequestError extends TercetError {
   readonly error: string;
   readonly reason: string;
   readonly writeOutcome: WriteOutcome;
+  /** Tells some refusals with the same `error` apart. Decide by it, because the words of `reason` may change. */
+  readonly subcode: Subcode | undefined;
 
-  constructor(status: number, error: string, reason: string, writeOutcome: WriteOutcome) {
+  constructor(status: number, error: string, reason: string, writeOutcome: WriteOutcome, subcode?: Subcode) {
     super(`${status} ${error}: ${reason}`);
     this.name = 'RequestError';
     this.status = status;
     this.error = error;
     this.reason = reason;
+    this.subcode = subcode;
     this.writeOutcome = writeOutcome;
   }
 }
@@ -81,7 +86,7 @@ export function unlessMissing<Result>(
   needsDatabase = false,
 ): Promise<Result | undefined> {
   return reading.catch((error) => {
-    if (hasStatus(error, 404) && !(needsDatabase && error.reason.startsWith('Database'))) return undefined;
+    if (hasStatus(error, 404) && !(needsDatabase && error.subcode === 'no_database')) return undefined;
     throw error;
   });
 }

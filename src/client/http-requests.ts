@@ -2,6 +2,8 @@
 
 import { writeJsonText } from '../document/json/json-text.ts';
 import { readStoredJson } from '../document/json/stored-json.ts';
+import { subcodeInWords } from '../error-words.ts';
+import type { Subcode } from '../errors.ts';
 import { ConflictError, RequestError } from './client-errors.ts';
 
 /** Whether a browser runs this code, in a page or in one of its workers. */
@@ -97,7 +99,14 @@ export async function errorOf(response: Response): Promise<RequestError> {
   const said = response.headers.get('tercet-write');
   const outcome = said === 'did_not_happen' || (said === null && refused) ? 'did_not_happen' : 'unknown';
   const Refusal = response.status === 409 && outcome === 'did_not_happen' ? ConflictError : RequestError;
-  return new Refusal(response.status, error, reason, outcome);
+  const subcode = response.headers.get('tercet-subcode') as Subcode | null;
+  return new Refusal(
+    response.status,
+    error,
+    reason,
+    outcome,
+    subcode ?? subcodeInWords(response.status, reason),
+  );
 }
 
 /** A proxy in between may answer something other than CouchDB's JSON: a page, or nothing at all. */

@@ -159,10 +159,8 @@ export class ReplicaCalls {
         grave: rows.flatMap(({ grave = [] }) => grave.flatMap((text) => parseRevision(text) ?? [])),
       };
     } catch (error) {
-      // Only the reason `missing` is about the document. Another 404 means that the database is missing, which says
-      // nothing about it.
-      const isUnknown = error instanceof RequestError && error.status === 404 && error.reason === 'missing';
-      if (isUnknown) return { held: [], grave: [] };
+      // Another 404 means that the database is missing, which says nothing about the document.
+      if (error instanceof RequestError && error.subcode === 'missing') return { held: [], grave: [] };
       throw error;
     }
   }

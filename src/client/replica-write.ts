@@ -111,7 +111,7 @@ class WriteRound {
     const { error } = judged;
     const isDefinite = [...this.#errors.values()].every(isNowhere);
     if (!(error instanceof RequestError) || isDefinite) throw error;
-    throw new RequestError(error.status, error.error, error.reason, 'unknown');
+    throw new RequestError(error.status, error.error, error.reason, 'unknown', error.subcode);
   }
 
   async #nobodyMadeIt(): Promise<unknown> {

@@ -11,7 +11,7 @@ import { checkName } from '../database/databases.ts';
 import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { Writes } from '../database/writing/writes.ts';
-import { failure, onceBegun } from '../errors.ts';
+import { failure, noDatabase, onceBegun } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Command } from '../log/catalog/commands.ts';
 import {
@@ -230,7 +230,7 @@ export class Cluster implements ClusterServices {
     // name.
     const unlock = await this.#drops.acquire([name]);
     try {
-      if (this.#referenceOf(name) !== database) throw failure('not_found', 'Database does not exist.');
+      if (this.#referenceOf(name) !== database) throw noDatabase();
       this.log.requireLeading();
       const replication = this.#databases.replication(name);
       if ('identity' in replication) await this.#announceDrop?.(replication.identity);
@@ -324,7 +324,7 @@ export class Cluster implements ClusterServices {
 
   #referenceOf(name: string): number {
     const { reference } = this.#databases.replication(name);
-    if (reference === undefined) throw failure('not_found', 'Database does not exist.');
+    if (reference === undefined) throw noDatabase();
     return reference;
   }
 

@@ -285,7 +285,9 @@ function refusal(
     case 'lagging': {
       const lag = members.find((member) => member.name === name)?.lagEntries;
       const behind = lag === undefined ? 'is still catching up' : `lacks ${lag} entries`;
-      return failure('precondition_failed', `${name} ${behind}: try again when it has caught up.`);
+      return failure('precondition_failed', `${name} ${behind}: try again when it has caught up.`, {
+        subcode: 'learner_lags',
+      });
     }
     case 'not_leader':
       return failure('no_leader', 'Nobody leads at the moment; nothing was changed.');

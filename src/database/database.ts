@@ -3,7 +3,7 @@
 import { limits } from '../config.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, noDatabase, type TercetError } from '../errors.ts';
 import { chapterAt, isWithin } from '../replication/chapters.ts';
 import type { Position } from '../replication/position.ts';
 import { formatPosition, namedPositions, parsePosition, resumeFrom } from '../replication/position.ts';
@@ -719,7 +719,7 @@ export class Database {
    * @param reason the error for later calls; default: the database does not exist
    */
   async retire(reason?: TercetError): Promise<void> {
-    this.#gone ??= reason ?? databaseGone();
+    this.#gone ??= reason ?? noDatabase();
     const settling = this.#settler?.stop();
     this.#commits.end(this.#gone);
     await this.#blobs?.retire();
@@ -936,8 +936,4 @@ function lostDatabase(name: string) {
     `The disk damaged records that the database ${JSON.stringify(name)} needs. The leader restores it; ` +
       'if there is no other node, restore it from a backup.',
   );
-}
-
-function databaseGone() {
-  return failure('not_found', 'Database does not exist.');
 }

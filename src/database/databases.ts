@@ -2,7 +2,7 @@
 
 import { limits } from '../config.ts';
 import type { Digest } from '../document/graph/revision.ts';
-import { failure } from '../errors.ts';
+import { failure, noDatabase } from '../errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import {
@@ -131,7 +131,7 @@ export class Databases {
   /** @throws TercetError not_found */
   get(name: string): Database {
     const database = this.#open.get(name);
-    if (database === undefined) throw failure('not_found', 'Database does not exist.');
+    if (database === undefined) throw noDatabase();
     return database;
   }
 

@@ -18,6 +18,7 @@ import {
   type QuickJSRuntime,
   type QuickJSWASMModule,
 } from 'quickjs-emscripten-core';
+import { sandboxLimitInWords } from '../error-words.ts';
 import { harness } from './harness.ts';
 import { localize } from './locales.ts';
 import { supplementsFor } from './supplements.ts';
@@ -140,9 +141,10 @@ export class Sandbox {
     };
     const whole = message === undefined ? String(told) : `${String(name)}: ${String(message)}`;
     const text = whole.slice(0, reasonLengthMax);
-    if (message === 'interrupted')
+    const limit = sandboxLimitInWords(message);
+    if (limit === 'time')
       return new FunctionFault('time', `it takes longer than ${this.#limits.timeMsMax / 1_000} seconds`);
-    if (message === 'out of memory') {
+    if (limit === 'memory') {
       const megabytes = this.#limits.memoryBytesMax / 1_000_000;
       return new FunctionFault('memory', `it takes more than ${megabytes} MB of memory`);
     }

@@ -7,7 +7,7 @@ import type { CopySource } from '../database/repair/mending.ts';
 import { someNames } from '../database/some-names.ts';
 import { purgeInTurn } from '../database/writing/local-writes.ts';
 import type { QuorumWish } from '../database/writing/writes.ts';
-import { failure } from '../errors.ts';
+import { failure, noDatabase } from '../errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type {
   ComparedReplica,
@@ -225,7 +225,7 @@ export class Replicas implements LeaderlessServices, Strategy {
 
   #setOf(database: string): ReplicaSet {
     const set = this.sets.of(database);
-    if (set === undefined) throw failure('not_found', 'Database does not exist.');
+    if (set === undefined) throw noDatabase();
     return set;
   }
 

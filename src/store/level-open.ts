@@ -6,6 +6,7 @@
 
 import { dirname } from 'node:path';
 import { ClassicLevel, type Iterator } from 'classic-level';
+import { systemCodeInWords } from '../error-words.ts';
 import { asDataDirectoryError, DataDirectoryError, inUseError } from './data-directory.ts';
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>;
@@ -87,16 +88,6 @@ export async function isInUse(storePath: string): Promise<boolean> {
   }
 }
 
-/** LevelDB passes on the operating system's messages, never its error numbers. */
-export function isDiskFull(message: string): boolean {
-  return /no space left|quota exceeded|file too large|not enough space/i.test(message);
-}
-
-/** The system does not let this process open another file. The disk itself is fine. */
-export function isOutOfFiles(message: string): boolean {
-  return /too many open files/i.test(message);
-}
-
 function openingError(error: unknown, storePath: string): unknown {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error)) return error;
@@ -104,11 +95,9 @@ function openingError(error: unknown, storePath: string): unknown {
   const code = 'code' in cause ? cause.code : undefined;
   if (code === 'LEVEL_LOCKED') return inUseError(dirname(storePath));
   if (code === 'LEVEL_CORRUPTION') return damagedError(storePath, message, cause);
-  if (/permission denied|not permitted|read-only file/i.test(message)) {
-    return asDataDirectoryError(Object.assign(new Error(message), { code: 'EACCES' }), storePath);
-  }
-  if (isDiskFull(message)) {
-    return asDataDirectoryError(Object.assign(new Error(message), { code: 'ENOSPC' }), storePath);
+  const told = systemCodeInWords(message);
+  if (told === 'EACCES' || told === 'ENOSPC') {
+    return asDataDirectoryError(Object.assign(new Error(message), { code: told }), storePath);
   }
   if (code === 'LEVEL_IO_ERROR') {
     return asDataDirectoryError(Object.assign(new Error(message), { code: 'EIO' }), storePath);

@@ -31,6 +31,7 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { systemCodeInWords } from '../error-words.ts';
 import { assert, failure, TercetError } from '../errors.ts';
 import { changedOnDisk, whatIsAt } from './changed-on-disk.ts';
 import { type CommitRecord, commitKey, decodeCommitRecord, encodeCommitRecord } from './commit-record.ts';
@@ -51,9 +52,7 @@ import { keyName } from './keys.ts';
 import { cutLog, type Inspection, inspectLevel, mend } from './level-inspection.ts';
 import {
   damagedError,
-  isDiskFull,
   isInUse,
-  isOutOfFiles,
   type Level,
   levelTuning,
   openLevel,
@@ -565,11 +564,11 @@ type ReadOnly = Extract<StoreHealth, { kind: 'read_only' }>;
 
 function readOnlyBecause(error: unknown): ReadOnly {
   const detail = messageOf(error);
-  const code = codeOf(error);
-  if (code === 'ENOSPC' || code === 'EDQUOT' || isDiskFull(detail)) {
+  const code = systemCodeInWords(detail) ?? codeOf(error);
+  if (code === 'ENOSPC' || code === 'EDQUOT') {
     return { kind: 'read_only', cause: 'disk_full', detail };
   }
-  if (code !== 'EMFILE' && code !== 'ENFILE' && !isOutOfFiles(detail)) {
+  if (code !== 'EMFILE' && code !== 'ENFILE') {
     return { kind: 'read_only', cause: 'disk_failure', detail };
   }
   return { kind: 'read_only', cause: 'too_many_open_files', detail: `${outOfFilesAdvice} (${detail})` };

@@ -9,9 +9,9 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { systemCodeInWords } from '../error-words.ts';
 import { failure, type TercetError } from '../errors.ts';
 import { readLog } from './level-log.ts';
-import { isDiskFull, isOutOfFiles } from './level-open.ts';
 
 export type PlainLevel = ClassicLevel<Buffer, Buffer>;
 /** The database as it was at one moment. */
@@ -43,14 +43,14 @@ type LevelFailure = { readonly kind: 'damaged' } | { readonly kind: 'refused'; r
 export function failureOfLevel(error: unknown): LevelFailure | undefined {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error && 'code' in cause) || !failureCodes.has(cause.code)) return undefined;
-  const { message } = cause;
+  const told = systemCodeInWords(cause.message);
   const refused = (reason: string) =>
     ({ kind: 'refused', error: failure('service_unavailable', reason) }) as const;
-  if (isDiskFull(message)) return refused('The disk has no room for the index.');
+  if (told === 'ENOSPC') return refused('The disk has no room for the index.');
   if (cause.code === 'LEVEL_LOCKED') return refused('Another process has the indexes open.');
   // The message names files of the server, which clients should not read.
-  if (isOutOfFiles(message)) return refused('The node may open no more files for the index (ulimit -n).');
-  if (/permission denied|not permitted|read-only file/i.test(message))
+  if (told === 'EMFILE') return refused('The node may open no more files for the index (ulimit -n).');
+  if (told === 'EACCES')
     return refused(
       'The system does not let the node open files of the index: check the permissions in its data directory.',
     );

@@ -183,6 +183,10 @@ describe.concurrent('sessions', { timeout }, () => {
         'consistency_unavailable',
         'write_outcome_unknown',
       ]);
+      expect([refused[0].json.reason, refused[0].headers.get('tercet-subcode')]).toEqual([
+        expect.stringContaining('Tercet-After'),
+        'session_not_reached',
+      ]);
     },
   );
 });

@@ -5,6 +5,7 @@
 
 export const everywhere: readonly string[] = [
   'src/errors.ts',
+  'src/error-words.ts',
   'src/config.ts',
   'src/nearest-name.ts',
   'src/strategies.ts',

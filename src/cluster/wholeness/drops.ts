@@ -1,7 +1,7 @@
 /** Keeps acknowledged writes from drops that were committed before them. replication/unconfirmed-writes.ts decides. */
 
 import type { Databases } from '../../database/databases.ts';
-import { failure, onceBegun, TercetError } from '../../errors.ts';
+import { failure, noDatabase, onceBegun, TercetError } from '../../errors.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
@@ -110,7 +110,7 @@ export class Drops {
    */
   acknowledge(identity: string): Promise<void> | undefined {
     const verdict = this.#isHere(identity) ? this.#writes.write(identity) : 'refuse';
-    if (verdict === 'refuse') throw failure('not_found', 'Database does not exist.');
+    if (verdict === 'refuse') throw noDatabase();
     if (verdict === 'wait' && this.#isClosed) throw failure('write_outcome_unknown', 'The node is closing.');
     if (verdict === 'note') this.#note(identity);
     if (verdict === 'wait') return pause(this.#context.clock, pollMs).then(() => this.acknowledge(identity));

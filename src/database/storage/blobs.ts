@@ -11,7 +11,7 @@
 
 import type { Hash } from 'node:crypto';
 import { createHash } from 'node:crypto';
-import { failure } from '../../errors.ts';
+import { failure, noDatabase } from '../../errors.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
@@ -102,7 +102,7 @@ export class Blobs {
   }
 
   #mustBeOpen(): void {
-    if (this.#isRetired) throw failure('not_found', 'Database does not exist.');
+    if (this.#isRetired) throw noDatabase();
   }
 
   /** Ends uploads. Resolves when none is left, so that nothing is written after the whole database has been swept. */

@@ -18,7 +18,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure, noDatabase } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
@@ -91,7 +91,7 @@ function wanted({ query, services: { cluster, databases, leaderless } }: Exchang
     );
   }
   const one = query.get('database');
-  if (one !== undefined && !databases.has(one)) throw failure('not_found', 'Database does not exist.');
+  if (one !== undefined && !databases.has(one)) throw noDatabase();
   const all = one === undefined ? databases.names() : [one];
   const away = all.flatMap((name) => {
     const place = leaderless?.place(name);

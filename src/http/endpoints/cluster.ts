@@ -4,7 +4,7 @@ import type { AckSettings } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { ClusterServices, ClusterStatus, JsonObject, Services } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
-import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
+import { diskCode, diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { missingVotes, shownSilences, silenceOfPeers, silenceOfRegions } from '../exchange/silence.ts';
@@ -40,6 +40,7 @@ export function shownCluster(
 ): object {
   const { name, region, storeHealth, version } = services.node;
   const policies = [...cluster.policies()];
+  const health = storeHealth();
   const status = cluster.status();
   const { role, term, leader, kind, hasQuorum, quorum, commit, applied, epochs, members, removal } = status;
   return {
@@ -51,7 +52,8 @@ export function shownCluster(
     removed: removal ?? null,
     awaits_admission: status.awaitsAdmission ?? false,
     split: shownSplit(services, status),
-    disk: diskTrouble(storeHealth()) ?? (status.isForgetful ? forgetfulDisk : null),
+    disk: diskTrouble(health) ?? (status.isForgetful ? forgetfulDisk : null),
+    disk_code: diskCode(health) ?? (status.isForgetful ? 'lost_writes' : undefined),
     role,
     term,
     leader: leader ?? null,

@@ -1,5 +1,6 @@
 /** Describes the trouble with a node's disk, for `/readyz`, `/_cluster` and `tercet status`. */
 
+import type { DiskCode } from '../../errors.ts';
 import { diskSilentMsMax, forLong } from '../../store/disk-watch.ts';
 import type { StoreHealth } from '../../store/store.ts';
 
@@ -12,4 +13,10 @@ export function diskTrouble(health: StoreHealth): string | undefined {
   if (health.kind === 'read_only') return `read-only: ${health.cause}`;
   const { silentMs = 0 } = health;
   return silentMs < diskSilentMsMax ? undefined : `the disk has not answered ${forLong(silentMs)}`;
+}
+
+/** The code of the same trouble. */
+export function diskCode(health: StoreHealth): DiskCode | undefined {
+  if (health.kind === 'read_only') return health.cause;
+  return diskTrouble(health) === undefined ? undefined : 'disk_silent';
 }

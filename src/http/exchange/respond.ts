@@ -142,6 +142,7 @@ export function sendError(exchange: Exchange, error: TercetError, headers: Heade
   }
   if (error.limit !== undefined) countRefusal(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
+  if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
   if (error.code === 'not_leader') all = [...all, leaderHeader, leaderAddress(exchange)];
   sendJson(exchange, error.status, errorRow(error), all);

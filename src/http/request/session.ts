@@ -34,10 +34,8 @@ export function sentMarks(exchange: Exchange, access: DatabaseAccess, database?:
   const text = exchange.header('tercet-after');
   const sent = text === undefined ? nothingSent : parseMarks(text, database);
   if (sent !== undefined || access !== 'read') return sent ?? nothingSent;
-  throw failure(
-    'bad_request',
-    'Tercet-After must be a position from the Tercet-Position header of an answer.',
-  );
+  const reason = 'Tercet-After must be a position from the Tercet-Position header of an answer.';
+  throw failure('bad_request', reason, { subcode: 'session_unreadable' });
 }
 
 /** Makes no promise of its own for a request without marks. */
@@ -102,7 +100,8 @@ async function reachAll(
         why = cause.reason;
       });
     if (alike !== undefined) reached.push(...alike);
-    else if (access === 'read') throw failure('consistency_unavailable', `${notReached} ${why}`);
+    else if (access === 'read')
+      throw failure('consistency_unavailable', `${notReached} ${why}`, { subcode: 'session_not_reached' });
     else open.push(mark);
   };
   await Promise.all(marks.filter(needsHere).map(reach));

@@ -12,7 +12,7 @@ import { performance } from 'node:perf_hooks';
 import { formatOnBehalfOf } from '../../access/on-behalf-of.ts';
 import { leaderWaitMs } from '../../config.ts';
 import type { WriteReceipt } from '../../database/writing/writes.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, type Subcode, TercetError } from '../../errors.ts';
 import { later } from '../../replication/position.ts';
 import type { GroupPosition, LeaderServices } from '../../services/services.ts';
 import {
@@ -125,7 +125,9 @@ export async function settleRead(exchange: Exchange, cluster: LeaderServices): P
   const give = giver(exchange, level);
   const { inLog } = sentMarks(exchange, 'read');
   if (inLog.length > 0)
-    await reach(exchange, cluster, inLog.reduce(later)).catch(refused(exchange, cluster, notReached));
+    await reach(exchange, cluster, inLog.reduce(later)).catch(
+      refused(exchange, cluster, notReached, 'session_not_reached'),
+    );
   const given = await give(cluster);
   return {
     answerMark: { headers: () => ['Tercet-Consistency', given] },
@@ -199,12 +201,19 @@ function isBeforeCreation({ segments: [name = ''], services }: Exchange, { term 
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */
-function refused(exchange: Exchange, cluster: LeaderServices, reason: string): (cause: unknown) => never {
+function refused(
+  exchange: Exchange,
+  cluster: LeaderServices,
+  reason: string,
+  subcode?: Subcode,
+): (cause: unknown) => never {
   return (cause) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
     const advice = causeHere(exchange) ?? missingVotes(exchange.services, cluster);
     const why = [reason, cause.reason, advice].filter(Boolean).join(' ');
-    throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`);
+    throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`, {
+      subcode,
+    });
   };
 }
 

@@ -6,7 +6,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { noDatabase, TercetError } from '../../errors.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';
@@ -131,7 +131,7 @@ export class AntiEntropy {
   async runNow(name: string): Promise<readonly PastRound[]> {
     const { sets } = this.#options;
     const set = sets.of(name);
-    if (set === undefined) throw failure('not_found', 'Database does not exist.');
+    if (set === undefined) throw noDatabase();
     const rounds: PastRound[] = [];
     for (const peer of set.owners) if (peer !== sets.self) rounds.push(await this.compare(set, peer));
     return rounds;

@@ -3,6 +3,8 @@
  * before the majority that they cost. sentences.ts has the words.
  */
 
+import { diskCodeInWords } from '../../error-words.ts';
+import type { DiskCode } from '../../errors.ts';
 import type { OverviewNode } from './overview.ts';
 import { type AnsweringNode, namesOf, type Situation, unmetNeeds, writersIn } from './situation.ts';
 
@@ -33,10 +35,10 @@ const rules = {
     return some(refused, refused[0]?.refusal);
   },
   refusedElsewhere: ({ answering }) => refusalAmong(answering),
-  diskFull: disks(/disk_full/),
-  diskSilent: disks(/disk_silent|not answered/),
-  diskFailed: disks(/disk_failure/),
-  openFiles: disks(/too_many_open_files/),
+  diskFull: disks('disk_full'),
+  diskSilent: disks('disk_silent'),
+  diskFailed: disks('disk_failure'),
+  openFiles: disks('too_many_open_files'),
   late: ({ silent }) => silent.every(({ late }) => late) && some(silent),
   founding: ({ asked, silent, view }) =>
     view.nodes.length === 0 && !asked.cluster.disk && some(silent, asked.name),
@@ -91,7 +93,7 @@ const rules = {
     const region = regions.find(({ leader, missing, spare }) => !leader && (spare >= 0 || !missing.length));
     return region && { nodes: [], other: region.name };
   },
-  diskForgot: disks(/lost writes/),
+  diskForgot: disks('lost_writes'),
   damaged: where(({ health }) => health?.damaged_values),
   certificateExpired: where(({ health }) => health?.certificate === 'expired'),
   ownerRemoved: where(({ cluster }) => cluster.filling?.includes('takes the place of')),
@@ -187,9 +189,8 @@ function where(isSo: (node: AnsweringNode) => unknown): Rule {
   return ({ answering }) => some(answering.filter(isSo));
 }
 
-/** Nodes of all releases describe their disks by the same texts: see http/exchange/disk-trouble.ts. */
-function disks(trouble: RegExp): Rule {
-  return where(({ cluster }) => trouble.test(cluster.disk ?? ''));
+function disks(code: DiskCode): Rule {
+  return where(({ cluster }) => (cluster.disk_code ?? diskCodeInWords(cluster.disk ?? '')) === code);
 }
 
 function differing(of: (node: AnsweringNode) => string | undefined): Rule {

@@ -1,5 +1,7 @@
 /** The status that each node tells, and whether that is well. Optional members are missing in earlier releases. */
 
+import type { DiskCode } from '../../errors.ts';
+
 /** The answer of `GET /_cluster`. */
 export interface ShownCluster {
   readonly node: string;
@@ -25,6 +27,8 @@ export interface ShownCluster {
   } | null;
   /** What is wrong with the node's disk. Undefined in answers of earlier versions. */
   readonly disk?: string | null;
+  /** The code of that trouble. Nodes of 0.3.0 do not send it. */
+  readonly disk_code?: DiskCode;
   readonly role: string;
   readonly term: number;
   readonly leader: string | null;

@@ -93,6 +93,7 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['diskFull', 'bad', { n2: disk('disk_full'), n3: disk('disk_full') }, 'reads. Make room'],
   ['diskFull', 'bad', { all: disk('disk_full') }, 'No write can be stored on n1, n2, n3.'],
   ['diskSilent', 'warn', { n3: { disk: 'the disk has not answered for 3 s' } }, 'through n1, n2.'],
+  ['diskSilent', 'warn', { n3: { disk: 'It is quiet.', disk_code: 'disk_silent' } }, 'through n1, n2.'],
   ['diskFailed', 'warn', { n3: disk('disk_failure') }, 'fails on n3'],
   ['openFiles', 'warn', { n3: disk('too_many_open_files') }, 'ulimit'],
   ['diskForgot', 'warn', { n3: { disk: 'the disk lost writes' } }, 'fsync'],

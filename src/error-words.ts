@@ -1,0 +1,35 @@
+/**
+ * The only file that reads the words of an error. Each function turns the words of a party that sends no code into a code.
+ * We cannot reword these sentences, so a better sentence elsewhere breaks nothing here.
+ */
+
+import type { DiskCode, Subcode } from './errors.ts';
+
+/** The `reason` of an answer without `Tercet-Subcode`. CouchDB fixes the first three, and nodes of 0.3.0 send the others. */
+export function subcodeInWords(status: number, reason: string): Subcode | undefined {
+  if (status === 404 && (reason === 'missing' || reason === 'deleted')) return reason;
+  if (status === 404 && reason.startsWith('Database')) return 'no_database';
+  if (status === 412 && reason.includes('caught up')) return 'learner_lags';
+  if (status === 400 && reason.includes('Tercet-After')) return 'session_unreadable';
+  return status === 503 && reason.includes('Tercet-After') ? 'session_not_reached' : undefined;
+}
+
+/** The member `disk` in the status of a node of 0.3.0, which has no `disk_code`. */
+export function diskCodeInWords(trouble: string): DiskCode | undefined {
+  if (trouble.includes('not answered')) return 'disk_silent';
+  if (trouble.includes('lost writes')) return 'lost_writes';
+  return /^read-only: (\w+)/.exec(trouble)?.[1] as DiskCode | undefined;
+}
+
+/** LevelDB passes on the operating system's messages, never its error numbers. */
+export function systemCodeInWords(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES' | undefined {
+  if (/no space left|quota exceeded|file too large|not enough space/i.test(message)) return 'ENOSPC';
+  if (/too many open files/i.test(message)) return 'EMFILE';
+  return /permission denied|not permitted|read-only file/i.test(message) ? 'EACCES' : undefined;
+}
+
+/** QuickJS throws the same kind of error for both of its limits. */
+export function sandboxLimitInWords(message: unknown): 'time' | 'memory' | undefined {
+  if (message === 'interrupted') return 'time';
+  return message === 'out of memory' ? 'memory' : undefined;
+}

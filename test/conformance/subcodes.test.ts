@@ -1,0 +1,113 @@
+/** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
+
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { replaceNode } from '../../src/cli/node-changes.ts';
+import { runningNode } from '../../src/cli/running-node.ts';
+import { connect } from '../../src/client/client.ts';
+import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
+import { serve } from '../client/faulty-line.ts';
+import { type FakeNode, startFakeNode } from './fake-cluster.ts';
+
+let node: FakeNode;
+beforeAll(async () => {
+  node = await startFakeNode('n1');
+  await node.app.request('PUT', '/ledger?strategy=single-leader');
+  const { json } = await node.app.request('PUT', '/ledger/gone', {});
+  await node.app.request('DELETE', `/ledger/gone?rev=${json.rev}`);
+});
+afterAll(() => node.app.close());
+
+describe('a node', () => {
+  it.each([
+    ['/nothing/a', '4-100', 404, 'not_found', /^Database does not exist\.$/, 'no_database'],
+    ['/ledger/a', '4-100', 404, 'not_found', /^missing$/, null],
+    ['/ledger/gone', '4-100', 404, 'not_found', /^deleted$/, null],
+    ['/ledger/a', 'crumbs', 400, 'bad_request', /^Tercet-After must be a position/, 'session_unreadable'],
+    ['/ledger/a', '4-101', 503, 'consistency_unavailable', /as far as Tercet-After/, 'session_not_reached'],
+  ])('refuses %s after %s with %d %s', async (path, after, status, error, reason, subcode) => {
+    const answer = await node.app.request('GET', path, undefined, { 'tercet-after': after });
+    expect([answer.status, answer.json, answer.headers.get('tercet-subcode')]).toEqual([
+      status,
+      { error, reason: expect.stringMatching(reason) },
+      subcode,
+    ]);
+  });
+
+  it('refuses the vote to a learner that lags', async () => {
+    const group = {
+      status: () => ({ members: [{ name: 'n4', id: 'n4#ff', kind: 'learner', lagEntries: 7 }] }),
+      survey: async () => [],
+      promoteLearner: async () => 'lagging',
+    };
+    const nodes = new NodeAdministration({ group: () => group } as unknown as NodeAdministrationContext);
+    await expect(nodes.promote('n4')).rejects.toMatchObject({
+      status: 412,
+      error: 'precondition_failed',
+      reason: 'n4 lacks 7 entries: try again when it has caught up.',
+      subcode: 'learner_lags',
+    });
+  });
+
+  it('gives the trouble with its disk a code', async ({ onTestFinished }) => {
+    const { app } = await startFakeNode('n1', {
+      storeHealth: () => ({ kind: 'writable', silentMs: 60_000 }),
+    });
+    onTestFinished(() => app.close());
+    expect((await app.request('GET', '/_cluster')).json).toMatchObject({
+      disk: expect.stringContaining('not answered'),
+      disk_code: 'disk_silent',
+    });
+  });
+});
+
+type Refuse = (status: number, subcode: string, reason: string) => Response;
+
+describe.each<[string, Refuse]>([
+  [
+    'other words',
+    (status, subcode) => Response.json({ reason: 'No.' }, { status, headers: { 'tercet-subcode': subcode } }),
+  ],
+  ['the words of 0.3.0 and no subcode', (status, _, reason) => Response.json({ reason }, { status })],
+])('at a node with %s', (_, refuse) => {
+  const withSession = (refusal: () => Response) => {
+    const fetch: typeof globalThis.fetch = async (_url, init) =>
+      new Headers(init?.headers).has('tercet-after') ? refusal() : Response.json({ _id: 'a' });
+    return connect({ fetch }, { session: 'notes=1-2', deadlineMs: 2_000 }).database('notes');
+  };
+
+  it('a strict client tells a missing database from a missing document', async () => {
+    const fetch = async () => refuse(404, 'no_database', 'Database does not exist.');
+    await expect(connect({ fetch }, { strict: true }).database('notes').get('a')).rejects.toMatchObject({
+      subcode: 'no_database',
+    });
+  });
+
+  it('a client reads without a session that is unreadable', async () => {
+    const notes = withSession(() => refuse(400, 'session_unreadable', 'Tercet-After must be a position.'));
+    expect(await notes.get('a')).toEqual({ _id: 'a' });
+  });
+
+  it('a client forgets a session that is out of reach', async () => {
+    const reason = 'This node has not got as far as Tercet-After says.';
+    const notes = withSession(() => refuse(503, 'session_not_reached', reason));
+    await expect(notes.get('a')).rejects.toMatchObject({ status: 503 });
+    expect(await notes.get('a')).toEqual({ _id: 'a' });
+  });
+
+  it('`tercet node replace` waits for a learner that lags', async ({ onTestFinished }) => {
+    const answers = [
+      Response.json({ nodes: [{ name: 'n4', kind: 'learner' }] }),
+      refuse(412, 'learner_lags', 'n4 lacks 7 entries: try again when it has caught up.'),
+      Response.json({}),
+      Response.json({}),
+    ];
+    const { close, url } = await serve(async () => answers.shift()!);
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => {
+      write.mockRestore();
+      close();
+    });
+    await replaceNode(runningNode(new Map([['url', [url]]]), {}), { name: 'n3', by: 'n4', url });
+    expect(answers).toEqual([]);
+  });
+});
