@@ -24,7 +24,12 @@ export interface ClusterJob {
   readonly requestsMax: number;
 }
 
-async function runJob(job: ClusterJob): Promise<LoadResult> {
+export interface ClusterResult extends LoadResult {
+  /** Processor time of this process for the measured requests. */
+  readonly clientMicroseconds: number;
+}
+
+async function runJob(job: ClusterJob): Promise<ClusterResult> {
   const wires = await Promise.all(
     Array.from({ length: job.connections }, (_, i) =>
       openWire(job.protocol, job.addresses[i % job.addresses.length] as Address),
@@ -37,6 +42,7 @@ async function runJob(job: ClusterJob): Promise<LoadResult> {
       requestsMax: unlimited,
       secondsMax: job.warmUpSeconds,
     });
+    const cpuBefore = process.cpuUsage();
     const startedAt = performance.now();
     const limits = {
       firstIndex: warm.nextIndex,
@@ -45,13 +51,21 @@ async function runJob(job: ClusterJob): Promise<LoadResult> {
     };
     const { latencies, nextIndex } = await sendUntil(job, wires, limits);
     const seconds = (performance.now() - startedAt) / 1000;
+    const { system, user } = process.cpuUsage(cpuBefore);
     latencies.sort((a, b) => a - b);
     const latenciesMs = {
       p50: percentile(latencies, 0.5),
       p99: percentile(latencies, 0.99),
       max: latencies.at(-1) ?? Number.NaN,
     };
-    return { requests: latencies.length, seconds, bodyBytes: 0, latenciesMs, nextIndex };
+    return {
+      requests: latencies.length,
+      seconds,
+      bodyBytes: 0,
+      latenciesMs,
+      nextIndex,
+      clientMicroseconds: system + user,
+    };
   } finally {
     for (const wire of wires) wire.close();
   }

@@ -20,6 +20,8 @@ export const peerTitles: Readonly<Record<Peer, string>> = {
   hocuspocus: 'Hocuspocus',
   'etcd-http': 'etcd by HTTP',
   'etcd-grpc': 'etcd by gRPC',
+  'etcd-npm': 'etcd by etcd3',
+  mongodb: 'MongoDB',
   redis: 'Redis',
   postgres: 'PostgreSQL',
 };

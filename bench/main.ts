@@ -23,7 +23,7 @@ import { replicate } from './parts/replicate.ts';
 import { bulk, feeds, get, put } from './parts/requests.ts';
 import { singleLeader } from './parts/single-leader.ts';
 import { sync } from './parts/sync.ts';
-import { threeNodes } from './parts/three-nodes.ts';
+import { failover, idle, threeNodes } from './parts/three-nodes.ts';
 import { killAll } from './processes.ts';
 import { describeProfiles } from './profiles.ts';
 import { formatReport, type Report, writeReport } from './report.ts';
@@ -34,6 +34,8 @@ import { pouchdbServer, type System, tercet } from './systems.ts';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const parts: readonly Part[] = [
   threeNodes,
+  idle,
+  failover,
   put,
   get,
   bulk,

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { ClusterJob } from './cluster-client.ts';
+import type { ClusterJob, ClusterResult } from './cluster-client.ts';
 import type { LoadJob, LoadResult } from './load-client.ts';
 import type { SyncJob, SyncResult } from './pouchdb-client.ts';
 
@@ -70,7 +70,7 @@ export function load(job: LoadJob): Promise<LoadResult> {
   return runClient('./load-client.ts', job);
 }
 
-export function loadCluster(job: ClusterJob): Promise<LoadResult> {
+export function loadCluster(job: ClusterJob): Promise<ClusterResult> {
   return runClient('./cluster-client.ts', job);
 }
 
@@ -121,6 +121,17 @@ export function cpuMicroseconds(pid: number): number | undefined {
       Number(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')[0]),
     );
     return nanoseconds.reduce((sum, one) => sum + one, 0) / 1000;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The same in steps of 10 ms, but with the threads that have ended: MongoDB has one for each connection. */
+export function wholeCpuMicroseconds(pid: number): number | undefined {
+  try {
+    const afterName = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)!;
+    const [userTicks, systemTicks] = afterName.split(' ').slice(11, 13);
+    return (Number(userTicks) + Number(systemTicks)) * 10_000;
   } catch {
     return undefined;
   }

@@ -16,7 +16,7 @@ export const regionRows: ReadonlyMap<RegionRowId, RowDefinition> = new Map<Regio
     {
       title: 'multi-leader PUT, 1 connection, while two peers copy',
       unit: 'requests/s',
-      beside: 'etcd-http',
+      beside: 'etcd-grpc',
       target: { kind: 'times_peer', atLeast: 1.5 },
     },
   ],

@@ -39,6 +39,11 @@ function latenciesOf(summary: Summary | undefined): string {
   return summary?.p50Ms === undefined ? '' : `${format(summary.p50Ms)} / ${format(summary.p99Ms)}`;
 }
 
+function processorTimesOf(summary: Summary | undefined): string {
+  if (summary?.clientMicroseconds === undefined) return '';
+  return `${format(summary.nodesMicroseconds)} + ${format(summary.clientMicroseconds)}`;
+}
+
 function cellsOf(row: Row): string[] {
   return [
     row.title,
@@ -51,13 +56,16 @@ function cellsOf(row: Row): string[] {
     row.verdict ?? '',
     latenciesOf(row.tercet),
     latenciesOf(row.peer),
+    processorTimesOf(row.tercet),
+    processorTimesOf(row.peer),
     row.couchdbStated === undefined ? '' : format(row.couchdbStated),
   ];
 }
 
 const headings = [
   ...['measured', 'unit', 'Tercet', 'other', 'which', 'ratio', 'target', 'result'],
-  ...['Tercet p50 / p99 ms', 'other p50 / p99 ms', 'CouchDB 3.5*'],
+  ...['Tercet p50 / p99 ms', 'other p50 / p99 ms'],
+  ...['Tercet nodes + client µs', 'other nodes + client µs', 'CouchDB 3.5*'],
 ];
 
 /** A table in Markdown with aligned columns. */

@@ -29,6 +29,16 @@ describe('a row of the benchmark', () => {
     expect(makeRow('open', [sample('open', 'tercet', 0.1)], false).verdict).toBe('not judged');
   });
 
+  it('compares with the best median among the ways in which the peer was measured', () => {
+    const rounds = (way: string, clientMicroseconds: number, values: readonly number[]) =>
+      values.map((value) => ({ ...sample('put-1', 'pouchdb-server', value), way, clientMicroseconds }));
+    const peer = [...rounds('spread', 7, [100, 900, 100]), ...rounds('at the leader', 9, [200, 200, 50])];
+    expect(makeRow('put-1', [...peer, sample('put-1', 'tercet', 100)], true)).toMatchObject({
+      peer: { way: 'at the leader', median: 200, clientMicroseconds: 9 },
+      ratio: 0.5,
+    });
+  });
+
   it('shows a ratio above one where Tercet takes less time', () => {
     const samples = [sample('open', 'tercet', 1), sample('open', 'pouchdb-server', 3)];
     expect(makeRow('open', samples, true).ratio).toBeCloseTo(3);

@@ -119,23 +119,34 @@ export type RowId =
 /** Systems of one node. */
 export type SystemName = 'tercet' | 'pouchdb-server' | 'couchdb';
 /** Other clusters, and databases of other strategies. */
-export type Peer = ClusterPeer | 'single-leader' | 'couchdb' | 'warm' | 'hocuspocus' | 'pouchdb';
+export type Peer =
+  | ClusterPeer
+  | 'etcd-npm'
+  | 'mongodb'
+  | 'single-leader'
+  | 'couchdb'
+  | 'warm'
+  | 'hocuspocus'
+  | 'pouchdb';
 export type ClusterName = 'tercet' | Peer;
 
-/** One round's value with its latencies where there are any. */
-export interface Sample {
+const details = ['p50Ms', 'p99Ms', 'nodesMicroseconds', 'clientMicroseconds'] as const;
+/** Latencies, and the processor time of all nodes and of the client for one request, where a part measures them. */
+type Details = { readonly [Name in (typeof details)[number]]?: number };
+
+/** One round's value. */
+export interface Sample extends Details {
   readonly row: RowId;
   readonly system: SystemName | ClusterName;
+  /** Tells apart several ways in which a system was measured for one row. The way with the best median counts. */
+  readonly way?: string;
   readonly value: number;
-  readonly p50Ms?: number;
-  readonly p99Ms?: number;
 }
 
-export interface Summary {
+export interface Summary extends Details {
+  readonly way?: string;
   readonly median: number;
   readonly rounds: readonly number[];
-  readonly p50Ms?: number;
-  readonly p99Ms?: number;
 }
 
 export interface Row extends RowDefinition {
@@ -154,17 +165,22 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-function summarize(samples: readonly Sample[]): Summary | undefined {
-  if (samples.length === 0) return undefined;
-  const rounds = samples.map((sample) => sample.value);
-  const p50 = samples.flatMap((sample) => sample.p50Ms ?? []);
-  const p99 = samples.flatMap((sample) => sample.p99Ms ?? []);
-  return {
-    median: median(rounds),
-    rounds,
-    ...(p50.length > 0 ? { p50Ms: median(p50) } : {}),
-    ...(p99.length > 0 ? { p99Ms: median(p99) } : {}),
-  };
+function summarize(samples: readonly Sample[], unit: Unit): Summary | undefined {
+  const summaries = [...new Set(samples.map(({ way }) => way))].map((way): Summary => {
+    const own = samples.filter((sample) => sample.way === way);
+    const rounds = own.map((sample) => sample.value);
+    const medians = details.flatMap((name) => {
+      const values = own.flatMap((sample) => sample[name] ?? []);
+      return values.length === 0 ? [] : [[name, median(values)] as const];
+    });
+    return {
+      ...(way !== undefined && { way }),
+      median: median(rounds),
+      rounds,
+      ...Object.fromEntries(medians),
+    };
+  });
+  return summaries.sort((a, b) => a.median - b.median).at(isRate(unit) ? -1 : 0);
 }
 
 function isRate(unit: Unit): boolean {
@@ -194,7 +210,10 @@ export function peerTitle({ id, beside }: Row): string {
 export function makeRow(id: RowId, samples: readonly Sample[], fullSize: boolean): Row {
   const definition = definitionOf(id);
   const of = (system: SystemName | ClusterName) =>
-    summarize(samples.filter((sample) => sample.row === id && sample.system === system));
+    summarize(
+      samples.filter((sample) => sample.row === id && sample.system === system),
+      definition.unit,
+    );
   const tercet = of('tercet');
   const peer = of(definition.beside ?? 'pouchdb-server');
   const quotient = tercet && peer && tercet.median !== 0 ? tercet.median / peer.median : undefined;

@@ -19,6 +19,12 @@ export interface Settings {
   readonly groupDocuments: number;
   /** Of writes to a cluster before anything is measured. */
   readonly groupWarmUpSeconds: number;
+  /** Of the part three-nodes: the writes to each cluster before all turns, the unmeasured start of a turn, and its measured rest. */
+  readonly turns: {
+    readonly warmUpSeconds: number;
+    readonly leadInSeconds: number;
+    readonly seconds: number;
+  };
   /** Kept for a node that is away. */
   readonly hints: number;
   /** Each has a database. */
@@ -51,6 +57,7 @@ const full = {
   indexedDocuments: 100_000,
   groupDocuments: 10_000,
   groupWarmUpSeconds: 30,
+  turns: { warmUpSeconds: 15, leadInSeconds: 1, seconds: 2.5 },
   hints: 100_000,
   people: 10_000,
   devices: 9_000,
@@ -70,6 +77,7 @@ const quick: typeof full = {
   indexedDocuments: 5_000,
   groupDocuments: 2_000,
   groupWarmUpSeconds: 1,
+  turns: { warmUpSeconds: 1, leadInSeconds: 0.25, seconds: 0.5 },
   hints: 2_000,
   people: 300,
   devices: 270,
@@ -77,10 +85,12 @@ const quick: typeof full = {
   fullSize: false,
 };
 
+const systems = ['tercet', 'pouchdb-server', 'couchdb', 'mongodb', 'etcd-npm', ...clusterPeers];
+
 export const usage = `npm run bench -- [options]
   --quick            small and short: shows that everything works, proves no target
   --only a,b         only these parts
-  --systems a,b      only these of tercet, pouchdb-server, couchdb, etcd-http, etcd-grpc, redis, postgres
+  --systems a,b      only these of ${systems.join(', ')}
   --rounds N         rounds per measurement; the median counts
   --strategy NAME    of the databases in the part people: multi-leader (default), region, single-leader, leaderless
   --data DIR         where to make data directories (default: the temporary directory)
@@ -114,7 +124,7 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
     rounds,
     isComplete: values.only === undefined && values.systems === undefined,
     parts: choose('--only', values.only, partNames),
-    systems: choose('--systems', values.systems, ['tercet', 'pouchdb-server', 'couchdb', ...clusterPeers]),
+    systems: choose('--systems', values.systems, systems),
     peopleStrategy: choose('--strategy', values.strategy, [
       'multi-leader',
       'region',

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { requestJson } from '../database-requests.ts';
 import { freePort } from '../processes.ts';
-import { etcdClientDirectory } from '../wires/etcd-grpc.ts';
+import { etcdClientDirectory } from '../wires/etcd-npm.ts';
 import { type ClusterSystem, local, type RunningCluster, startAll, versionOf } from './cluster.ts';
 
 interface Member {
@@ -21,12 +21,21 @@ export function etcdByGateway(): ClusterSystem {
 }
 
 export function etcdByGrpc(): ClusterSystem {
-  const version = versionOf('etcd', ['--version']);
-  etcdClientDirectory();
   return {
     name: 'etcd-grpc',
     protocol: 'etcd-grpc',
-    description: `${version}, three nodes, gRPC by its npm client with a channel per node`,
+    description: `${versionOf('etcd', ['--version'])}, three nodes, gRPC on a raw socket to each node`,
+    start,
+  };
+}
+
+export function etcdByNpmClient(): ClusterSystem {
+  const version = versionOf('etcd', ['--version']);
+  etcdClientDirectory();
+  return {
+    name: 'etcd-npm',
+    protocol: 'etcd-npm',
+    description: `${version}, three nodes, its npm client etcd3 with a channel per node`,
     start,
   };
 }

@@ -1,7 +1,7 @@
 /** One client writes to a multi-leader database, while two other nodes copy each write from the first one and from each other. */
 
 import { type ClusterSystem, type RunningCluster, until } from '../clusters/cluster.ts';
-import { etcdByGateway } from '../clusters/etcd.ts';
+import { etcdByGrpc } from '../clusters/etcd.ts';
 import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
 import { countDocuments } from '../database-requests.ts';
@@ -44,7 +44,7 @@ async function measure(
   const lateSeconds = isTercet ? (await untilCopied(cluster)) / 1_000 : 0;
   return {
     row: 'multi-leader-put',
-    system: isTercet ? 'tercet' : 'etcd-http',
+    system: system.name,
     value: requests / (seconds + lateSeconds),
     p50Ms: latenciesMs.p50,
     p99Ms: latenciesMs.p99,
@@ -55,7 +55,7 @@ async function run(context: PartContext): Promise<readonly Sample[]> {
   const { profileDirectory, rounds } = context.settings;
   const systems = preparedClusters(context, [
     ['tercet', () => tercetCluster(profileDirectory, 'multi-leader')],
-    ['etcd-http', etcdByGateway],
+    ['etcd-grpc', etcdByGrpc],
   ]);
   const samples: Sample[] = [];
   for (let round = 1; round <= rounds; round++) {

@@ -1,6 +1,9 @@
 /**
- * Three nodes of Tercet beside three of etcd and three of CouchDB. All clusters run at once and are loaded in turns, so that the
+ * Three nodes of Tercet beside three of etcd, MongoDB and CouchDB. All clusters run at once and are loaded in turns, so that the
  * two figures of a row are seconds apart: the speed of a shared machine changes from minute to minute.
+ *
+ * Client and nodes share the cores, so a heavy client would slow its own system. Every system is therefore reached on raw sockets,
+ * and each rate comes with the processor time of its client. etcd's npm client stands only beside Tercet's typed client.
  */
 
 import { mkdtemp } from 'node:fs/promises';
@@ -8,19 +11,29 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterSystem, RunningCluster } from '../clusters/cluster.ts';
 import { couchdbCluster } from '../clusters/couchdb.ts';
-import { etcdByGrpc } from '../clusters/etcd.ts';
+import { etcdByGateway, etcdByGrpc, etcdByNpmClient } from '../clusters/etcd.ts';
+import { mongoReplicaSet } from '../clusters/mongodb.ts';
 import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
-import { cpuMicroseconds, loadCluster } from '../processes.ts';
-import type { ClusterName, Sample } from '../rows.ts';
+import { cpuMicroseconds, loadCluster, wholeCpuMicroseconds } from '../processes.ts';
+import type { Sample } from '../rows.ts';
 import { gapMs } from '../three-nodes/gap.ts';
-import { type Figure, threeNodesRows } from '../three-nodes/rows.ts';
-import type { Protocol } from '../wires/wire.ts';
+import { type Figure, rowsIn, samplesOf } from '../three-nodes/rows.ts';
 import { untilCopied } from './multi-leader.ts';
 import { inDirectory, type Part, type PartContext, preparedClusters } from './part.ts';
 
-type Name = 'single-leader' | 'leaderless' | 'multi-leader' | 'etcd' | 'couchdb';
-type Turn = readonly [figure: Figure, cluster: Name, protocol?: Protocol];
+/** Each with the word of `--systems` that asks for it. */
+const known = {
+  'single-leader': ['tercet', () => tercetCluster(undefined, 'single-leader')],
+  leaderless: ['tercet', () => tercetCluster(undefined, 'leaderless')],
+  'multi-leader': ['tercet', () => tercetCluster(undefined, 'multi-leader')],
+  etcd: ['etcd-grpc', etcdByGrpc],
+  mongodb: ['mongodb', mongoReplicaSet],
+  couchdb: ['couchdb', couchdbCluster],
+} as const;
+
+type Name = keyof typeof known;
+type Turn = readonly [figure: Figure, cluster: Name, library?: 'tercet-client' | 'etcd-npm'];
 
 interface Running extends RunningCluster {
   readonly system: ClusterSystem;
@@ -28,34 +41,39 @@ interface Running extends RunningCluster {
 
 const turns: readonly Turn[] = [
   ['put-leader', 'couchdb'],
+  ['put-leader', 'mongodb'],
   ['put-leader', 'single-leader'],
   ['put-leader', 'etcd'],
   ['put-follower', 'single-leader'],
-  ['put-follower', 'etcd', 'etcd-http'],
+  ['put-follower', 'etcd'],
   ['put-64', 'couchdb'],
-  ['put-64', 'etcd', 'etcd-http'],
-  ['put-leaderless', 'leaderless'],
+  ['put-64-leader', 'mongodb'],
+  ['put-64-leader', 'single-leader'],
   ['put-64', 'single-leader'],
+  ['put-64-leader', 'etcd'],
   ['put-64', 'etcd'],
-  ['put-client', 'single-leader', 'tercet-client'],
+  ['put-leaderless', 'leaderless'],
   ['put-multi-leader', 'multi-leader'],
+  ['put-client', 'single-leader', 'tercet-client'],
+  ['put-client', 'etcd', 'etcd-npm'],
   ['get-64', 'couchdb'],
   ['get-64', 'single-leader'],
   ['get-64', 'etcd'],
+  ['get-64-leader', 'etcd'],
+  ['get-64-leader', 'single-leader'],
   ['get-client', 'single-leader', 'tercet-client'],
+  ['get-client', 'etcd', 'etcd-npm'],
 ];
 
-/** A figure stands in every row that compares it. */
-function samplesOf(name: ClusterName, figure: Figure, found: Omit<Sample, 'row' | 'system'>): Sample[] {
-  return [...threeNodesRows].flatMap(([row, { against, beside, figure: own }]): Sample[] => {
-    if (name === 'tercet' && own === figure) return [{ row, system: name, ...found }];
-    const isBeside = name === (beside === 'warm' ? 'tercet' : beside);
-    return isBeside && against === figure ? [{ row, system: beside, ...found }] : [];
-  });
+function cpuOf({ pids }: RunningCluster, read: (pid: number) => number | undefined): number {
+  return pids.reduce((sum, pid) => sum + (read(pid) ?? Number.NaN), 0);
 }
 
-function cpuOf({ pids }: RunningCluster): number {
-  return pids.reduce((sum, pid) => sum + (cpuMicroseconds(pid) ?? Number.NaN), 0);
+function connectionsOf(figure: Figure, { addresses, leader }: RunningCluster) {
+  if (figure === 'put-leader') return { addresses: [leader], connections: 1 };
+  if (figure === 'put-follower')
+    return { addresses: [addresses.find(({ port }) => port !== leader.port)!], connections: 1 };
+  return { addresses: figure.endsWith('64-leader') ? [leader] : addresses, connections: 64 };
 }
 
 async function measureRate(
@@ -64,117 +82,122 @@ async function measureRate(
   turn: Turn,
   round: number,
 ): Promise<Sample[]> {
-  const { addresses, leader, system } = cluster;
-  const [figure, , protocol = system.protocol] = turn;
-  const follower = addresses.find(({ port }) => port !== leader.port)!;
-  const only = figure === 'put-leader' ? leader : figure === 'put-follower' ? follower : undefined;
-  const cpuBefore = cpuOf(cluster);
-  const { latenciesMs, nextIndex, requests, seconds } = await loadCluster({
-    protocol,
-    addresses: only ? [only] : addresses,
-    connections: only ? 1 : 64,
+  const [figure, , library] = turn;
+  const cpuBefore = cpuOf(cluster, wholeCpuMicroseconds);
+  const { clientMicroseconds, latenciesMs, nextIndex, requests, seconds } = await loadCluster({
+    protocol: library ?? cluster.system.protocol,
+    ...connectionsOf(figure, cluster),
     load: figure.startsWith('get')
       ? { kind: 'get', prefix: 'd', documents: settings.groupDocuments }
       : { kind: 'put', prefix: `t${round}-${turns.indexOf(turn)}-` },
-    warmUpSeconds: figure === 'put-cold' ? 0 : settings.warmUpSeconds,
-    secondsMax: settings.secondsPerMeasurement,
+    warmUpSeconds: figure === 'put-cold' ? 0 : settings.turns.leadInSeconds,
+    secondsMax: settings.turns.seconds,
     requestsMax: Number.MAX_SAFE_INTEGER,
   });
   // Copying that is left at the end counts, so that a node gains nothing by falling behind.
   const lateMs = figure === 'put-multi-leader' ? await untilCopied(cluster) : 0;
-  const name = protocol === 'etcd-http' ? protocol : system.name;
-  const rate = {
+  return samplesOf(library === 'etcd-npm' ? library : cluster.system.name, figure, {
     value: requests / (seconds + lateMs / 1_000),
     p50Ms: latenciesMs.p50,
     p99Ms: latenciesMs.p99,
-  };
-  const cpu = { value: (cpuOf(cluster) - cpuBefore) / nextIndex };
-  return [...samplesOf(name, figure, rate), ...(figure === 'put-64' ? samplesOf(name, 'put-cpu', cpu) : [])];
-}
-
-async function measureIdle({ settings }: PartContext, clusters: readonly Running[]): Promise<Sample[]> {
-  const watchedMs = 1_000 * settings.idleSeconds;
-  await pause(2 * watchedMs);
-  const before = clusters.map(cpuOf);
-  await pause(watchedMs);
-  return clusters.flatMap((cluster, at) => {
-    const usedMs = (cpuOf(cluster) - before[at]!) / 1_000 / cluster.pids.length;
-    return samplesOf(cluster.system.name, 'idle', { value: (100 * usedMs) / watchedMs });
+    nodesMicroseconds: (cpuOf(cluster, wholeCpuMicroseconds) - cpuBefore) / nextIndex,
+    clientMicroseconds: clientMicroseconds / requests,
   });
 }
 
-async function* whileHealthy(
+async function* measureRates(
   context: PartContext,
   running: ReadonlyMap<Name, Running>,
 ): AsyncIterable<Sample[]> {
   const { progress, settings } = context;
-  progress('three-nodes: idle');
-  const idle = (['single-leader', 'etcd', 'couchdb'] as const).flatMap((name) => running.get(name) ?? []);
-  yield measureIdle(context, idle);
+  const hasNpmClient = preparedClusters(context, [['etcd-npm', etcdByNpmClient]]).length > 0;
+  const warming = { progress, settings: { ...settings, groupWarmUpSeconds: settings.turns.warmUpSeconds } };
   for (const [name, cluster] of running) {
     if (name === 'single-leader') yield measureRate(context, cluster, ['put-cold', name], 0);
-    await warmUp(context, 'three-nodes', cluster.system, cluster);
+    await warmUp(warming, 'three-nodes', cluster.system, cluster);
     if (name === 'multi-leader') await untilCopied(cluster);
   }
   for (let round = 1; round <= settings.rounds; round++) {
     for (const turn of round % 2 === 1 ? turns : turns.toReversed()) {
       const cluster = running.get(turn[1]);
-      if (cluster === undefined) continue;
+      if (cluster === undefined || (turn[2] === 'etcd-npm' && !hasNpmClient)) continue;
       progress(`three-nodes: ${turn.join(', ')}, round ${round} of ${settings.rounds}`);
-      yield measureRate(context, cluster, turn, round);
-    }
-  }
-}
-
-async function* whileFailing(context: PartContext, system: ClusterSystem): AsyncIterable<Sample[]> {
-  const name = system.name === 'tercet' ? 'tercet' : 'etcd-http';
-  for (const [figure, signal] of [
-    ['gap-killed', 'SIGKILL'],
-    ['gap-silent', 'SIGSTOP'],
-  ] as const) {
-    for (let round = 1; round <= context.settings.rounds; round++) {
-      context.progress(`three-nodes: ${figure}, ${name}, round ${round} of ${context.settings.rounds}`);
-      yield inDirectory(context, async (directory) => {
-        const cluster = await system.start(directory);
-        return samplesOf(name, figure, { value: await gapMs(cluster, name, signal).finally(cluster.stop) });
+      yield measureRate(context, cluster, turn, round).catch((error: Error) => {
+        context.problem(`three-nodes, ${turn.join(', ')}: ${error.message}`);
+        return [];
       });
     }
   }
 }
 
-function findSystems(context: PartContext): readonly (readonly [Name, ClusterSystem])[] {
-  const find = (name: Name, asked: string, prepare: () => ClusterSystem) =>
-    preparedClusters(context, [[asked, prepare]]).map((system) => [name, system] as const);
-  return [
-    ...(['single-leader', 'leaderless', 'multi-leader'] as const).flatMap((strategy) =>
-      find(strategy, 'tercet', () => tercetCluster(undefined, strategy)),
-    ),
-    ...find('etcd', 'etcd-grpc', etcdByGrpc),
-    ...find('couchdb', 'couchdb', couchdbCluster),
-  ];
+async function* measureIdle(
+  context: PartContext,
+  running: ReadonlyMap<Name, Running>,
+): AsyncIterable<Sample[]> {
+  context.progress('idle');
+  const clusters = [...running.values()];
+  const watchedMs = 1_000 * context.settings.idleSeconds;
+  await pause(2 * watchedMs);
+  const before = clusters.map((cluster) => cpuOf(cluster, cpuMicroseconds));
+  await pause(watchedMs);
+  yield clusters.flatMap((cluster, at) => {
+    const usedMs = (cpuOf(cluster, cpuMicroseconds) - before[at]!) / 1_000 / cluster.pids.length;
+    return samplesOf(cluster.system.name, 'idle', { value: (100 * usedMs) / watchedMs });
+  });
 }
 
-async function run(context: PartContext): Promise<readonly Sample[]> {
-  const systems = findSystems(context);
-  const samples: Sample[] = [];
-  const take = async (found: AsyncIterable<Sample[]>) => {
-    try {
-      for await (const some of found) samples.push(...some);
-    } catch (error) {
-      context.problem(`three-nodes: ${(error as Error).message}`);
-    }
-  };
+/** Runs those of the named clusters that are asked for and installed, all at once. */
+async function* whileAllRun(
+  context: PartContext,
+  names: readonly Name[],
+  measure: typeof measureRates,
+): AsyncIterable<Sample[]> {
   const running = new Map<Name, Running>();
   try {
-    for (const [name, system] of systems)
-      running.set(name, { ...(await system.start(await mkdtemp(join(context.directory, name)))), system });
-    await take(whileHealthy(context, running));
+    for (const name of names)
+      for (const system of preparedClusters(context, [known[name]]))
+        running.set(name, { ...(await system.start(await mkdtemp(join(context.directory, name)))), system });
+    yield* measure(context, running);
   } finally {
     await Promise.all([...running.values()].map(({ stop }) => stop()));
   }
-  for (const [name, system] of systems)
-    if (name === 'single-leader' || name === 'etcd') await take(whileFailing(context, system));
-  return samples;
 }
 
-export const threeNodes: Part = { name: 'three-nodes', rows: [...threeNodesRows.keys()], run };
+async function* measureGaps(context: PartContext): AsyncIterable<Sample[]> {
+  const { progress, settings } = context;
+  for (const system of preparedClusters(context, [known['single-leader'], ['etcd-http', etcdByGateway]]))
+    for (const [figure, signal] of [
+      ['gap-killed', 'SIGKILL'],
+      ['gap-silent', 'SIGSTOP'],
+    ] as const)
+      for (let round = 1; round <= settings.rounds; round++) {
+        progress(`failover: ${figure}, ${system.name}, round ${round} of ${settings.rounds}`);
+        yield inDirectory(context, async (directory) => {
+          const cluster = await system.start(directory);
+          const value = await gapMs(cluster, system.protocol, signal).finally(cluster.stop);
+          return samplesOf(system.name, figure, { value });
+        });
+      }
+}
+
+/** A failure leaves the samples that came before it. */
+function partOf(name: string, rows: Part['rows'], measure: typeof measureGaps): Part {
+  async function run(context: PartContext): Promise<readonly Sample[]> {
+    const samples: Sample[] = [];
+    try {
+      for await (const some of measure(context)) samples.push(...some);
+    } catch (error) {
+      context.problem(`${name}: ${(error as Error).message}`);
+    }
+    return samples;
+  }
+  return { name, rows, run };
+}
+
+export const threeNodes = partOf('three-nodes', rowsIn('requests/s'), (context) =>
+  whileAllRun(context, Object.keys(known) as Name[], measureRates),
+);
+export const idle = partOf('idle', rowsIn('percent'), (context) =>
+  whileAllRun(context, ['single-leader', 'etcd', 'couchdb'], measureIdle),
+);
+export const failover = partOf('failover', rowsIn('milliseconds'), measureGaps);

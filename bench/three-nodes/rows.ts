@@ -1,12 +1,12 @@
-/** The lines of the part `three-nodes`. Each names a figure of Tercet, and the figure of another system that it stands beside. */
+/** The lines of the parts `three-nodes`, `idle` and `failover`. Each names a figure of Tercet, and the figures of another system that it stands beside. */
 
-import type { Peer, RowDefinition, Unit } from '../rows.ts';
+import type { ClusterName, Peer, RowDefinition, Sample, Unit } from '../rows.ts';
 
+type Put = 'leader' | 'follower' | '64' | '64-leader' | 'leaderless' | 'multi-leader' | 'client' | 'cold';
 export type Figure =
-  | `put-${'leader' | 'follower' | '64' | 'leaderless' | 'multi-leader' | 'client' | 'cold'}`
-  | `get-${'64' | 'client'}`
+  | `put-${Put}`
+  | `get-${'64' | '64-leader' | 'client'}`
   | `gap-${'killed' | 'silent'}`
-  | 'put-cpu'
   | 'idle';
 
 export type ThreeNodesRowId = `three-${Figure}-${Peer}`;
@@ -14,40 +14,48 @@ export type ThreeNodesRowId = `three-${Figure}-${Peer}`;
 interface Line {
   readonly title: string;
   readonly unit?: Unit;
-  /** The figure of the other system, where it has none of this name. */
-  readonly against?: Figure;
+  /** The best of these figures of the other system counts. By default it is the figure of the same name. */
+  readonly against?: readonly Figure[];
   /** How many times as good Tercet aims to be. Null: no aim. */
   readonly aims: Partial<Record<Peer, number | null>>;
 }
 
+const puts: readonly Figure[] = ['put-64', 'put-64-leader'];
+const gets: readonly Figure[] = ['get-64', 'get-64-leader'];
+
 const lines: Readonly<Record<Figure, Line>> = {
-  'put-leader': { title: 'PUT, 1 connection to the leader', aims: { 'etcd-grpc': 1, couchdb: null } },
-  'put-follower': { title: 'PUT, 1 connection to a follower', aims: { 'etcd-http': 1 } },
+  'put-leader': {
+    title: 'PUT, 1 connection to the leader',
+    aims: { 'etcd-grpc': 1, mongodb: null, couchdb: null },
+  },
+  'put-follower': { title: 'PUT, 1 connection to a follower', aims: { 'etcd-grpc': 1 } },
   'put-64': {
     title: 'PUT, 64 connections, single-leader',
-    aims: { 'etcd-grpc': 1.5, 'etcd-http': null, couchdb: null },
+    against: puts,
+    aims: { 'etcd-grpc': 1.5, mongodb: null, couchdb: null },
   },
-  'put-leaderless': {
-    title: 'PUT, 64 connections, leaderless',
-    against: 'put-64',
-    aims: { 'etcd-grpc': 1.5 },
+  'put-64-leader': {
+    title: 'PUT, 64 connections to the leader',
+    against: puts,
+    aims: { 'etcd-grpc': null, mongodb: null },
   },
+  'put-leaderless': { title: 'PUT, 64 connections, leaderless', against: puts, aims: { 'etcd-grpc': 1.5 } },
   'put-multi-leader': {
     title: 'PUT, 64 connections, multi-leader',
-    against: 'put-64',
+    against: puts,
     aims: { 'etcd-grpc': 1.5 },
   },
-  'put-cpu': {
-    title: 'processor time of all nodes for a single-leader PUT, 64 connections',
-    unit: 'microseconds',
-    aims: { 'etcd-grpc': null, couchdb: null },
+  'get-64': {
+    title: 'GET, 64 connections, linearizable',
+    against: gets,
+    aims: { 'etcd-grpc': 2, couchdb: null },
   },
-  'get-64': { title: 'GET, 64 connections, linearizable', aims: { 'etcd-grpc': 2, couchdb: null } },
-  'put-client': { title: '64 puts in flight, typed client', against: 'put-64', aims: { 'etcd-grpc': 3 } },
-  'get-client': { title: '64 gets in flight, typed client', against: 'get-64', aims: { 'etcd-grpc': 3 } },
+  'get-64-leader': { title: 'GET, 64 connections to the leader', against: gets, aims: { 'etcd-grpc': null } },
+  'put-client': { title: '64 puts in flight, typed client', aims: { 'etcd-npm': 3 } },
+  'get-client': { title: '64 gets in flight, typed client', aims: { 'etcd-npm': 3 } },
   'put-cold': {
     title: 'PUT, 64 connections, first seconds after a start',
-    against: 'put-64',
+    against: ['put-64'],
     aims: { warm: 0.8 },
   },
   idle: { title: 'share of a core of an idle node', unit: 'percent', aims: { 'etcd-grpc': 1, couchdb: 1 } },
@@ -61,13 +69,13 @@ const lines: Readonly<Record<Figure, Line>> = {
 
 interface Comparison extends RowDefinition {
   readonly figure: Figure;
-  readonly against: Figure;
+  readonly against: readonly Figure[];
   readonly beside: Peer;
 }
 
 export const threeNodesRows: ReadonlyMap<ThreeNodesRowId, Comparison> = new Map(
   (Object.keys(lines) as Figure[]).flatMap((figure) => {
-    const { against = figure, aims, title, unit = 'requests/s' } = lines[figure];
+    const { against = [figure], aims, title, unit = 'requests/s' } = lines[figure];
     return (Object.keys(aims) as Peer[]).map((beside): [ThreeNodesRowId, Comparison] => {
       const atLeast = aims[beside];
       const aim = atLeast ? ({ target: { kind: 'times_peer', atLeast } } as const) : {};
@@ -78,3 +86,20 @@ export const threeNodesRows: ReadonlyMap<ThreeNodesRowId, Comparison> = new Map(
     });
   }),
 );
+
+export function rowsIn(unit: Unit): readonly ThreeNodesRowId[] {
+  return [...threeNodesRows].flatMap(([id, row]) => (row.unit === unit ? [id] : []));
+}
+
+/** A figure stands in every row that compares it. */
+export function samplesOf(
+  name: ClusterName,
+  figure: Figure,
+  found: Omit<Sample, 'row' | 'system'>,
+): Sample[] {
+  return [...threeNodesRows].flatMap(([row, { against, beside, figure: own }]): Sample[] => {
+    if (name === 'tercet' && own === figure) return [{ row, system: name, ...found }];
+    const isBeside = name === (beside === 'warm' ? 'tercet' : beside);
+    return isBeside && against.includes(figure) ? [{ row, system: beside, way: figure, ...found }] : [];
+  });
+}

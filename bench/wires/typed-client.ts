@@ -1,4 +1,4 @@
-/** Tercet through its typed client. All wires to one node share a client, as those of etcd's gRPC do. */
+/** Tercet through its typed client. All wires to one node share a client, as those of etcd's npm client do. */
 
 import { connect, type Database } from '../../src/client/client.ts';
 import type { Address } from '../http-connection.ts';

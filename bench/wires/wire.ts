@@ -2,12 +2,22 @@
 
 import type { Address } from '../http-connection.ts';
 import { openGrpcWire } from './etcd-grpc.ts';
+import { openNpmWire } from './etcd-npm.ts';
 import { openGatewayWire, openTercetWire } from './http.ts';
+import { openMongoWire } from './mongodb.ts';
 import { openPostgresWire } from './postgres.ts';
 import { openRedisWire } from './redis.ts';
 import { openClientWire } from './typed-client.ts';
 
-export type Protocol = 'tercet' | 'tercet-client' | 'etcd-http' | 'etcd-grpc' | 'redis' | 'postgres';
+export type Protocol =
+  | 'tercet'
+  | 'tercet-client'
+  | 'etcd-http'
+  | 'etcd-grpc'
+  | 'etcd-npm'
+  | 'mongodb'
+  | 'redis'
+  | 'postgres';
 
 export interface Wire {
   /** Resolves once the cluster says that the value is as durable as it was asked to make it. */
@@ -27,6 +37,10 @@ export function openWire(protocol: Protocol, address: Address): Promise<Wire> {
       return openGatewayWire(address);
     case 'etcd-grpc':
       return openGrpcWire(address);
+    case 'etcd-npm':
+      return openNpmWire(address);
+    case 'mongodb':
+      return openMongoWire(address);
     case 'redis':
       return openRedisWire(address);
     case 'postgres':

@@ -1,0 +1,49 @@
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Address } from '../http-connection.ts';
+import { freePort } from '../processes.ts';
+import { askMongoAdmin } from '../wires/mongodb.ts';
+import { type ClusterSystem, local, type Program, startAll, versionOf } from './cluster.ts';
+
+const setName = 'bench';
+
+export function mongoReplicaSet(): ClusterSystem {
+  const version = versionOf('mongod', ['--version']).replace('db version v', '');
+  return {
+    name: 'mongodb',
+    protocol: 'mongodb',
+    description: `MongoDB ${version}, a replica set of three, w: majority and j: true, on raw sockets`,
+    start: async (directory) => {
+      const addresses: Address[] = [];
+      const programs: Program[] = [];
+      for (const name of ['m1', 'm2', 'm3']) {
+        const [port, data] = [await freePort(), join(directory, name)];
+        await mkdir(data);
+        const parameters = [
+          ...['--replSet', setName, '--dbpath', data, '--quiet'],
+          ...['--bind_ip', '127.0.0.1', '--port', String(port), '--nounixsocket'],
+          ...['--setParameter', 'shutdownTimeoutMillisForSignaledShutdown=0'],
+        ];
+        addresses.push(local(port));
+        programs.push({ command: 'mongod', parameters, directory });
+      }
+      const { found: leader, pids, stop } = await startAll(programs, () => prepare(addresses));
+      // Only the primary takes writes.
+      return { addresses: [leader], leader, pids, stop };
+    },
+  };
+}
+
+/** Takes one step; gives the primary once the two others follow it. */
+async function prepare(addresses: readonly Address[]): Promise<Address | undefined> {
+  const states = await Promise.all(addresses.map((address) => askMongoAdmin(address, { hello: 1 })));
+  const primary = addresses.find((_, at) => states[at]!.isWritablePrimary);
+  const secondaries = states.filter(({ secondary }) => secondary).length;
+  if (states[0]!.setName === undefined) {
+    const members = addresses.map(({ host, port }, _id) => ({ _id, host: `${host}:${port}` }));
+    await askMongoAdmin(addresses[0]!, { replSetInitiate: { _id: setName, members } });
+  }
+  // A new set would wait ten seconds for its first election.
+  if (secondaries === addresses.length) await askMongoAdmin(addresses[0]!, { replSetStepUp: 1 });
+  return secondaries === addresses.length - 1 ? primary : undefined;
+}
