@@ -20,6 +20,12 @@ it('gives a request to the handler of its kind, and refuses one of a later relea
   expect(() => inbox.onRequest('n2', 239, new Uint8Array())).toThrow(PeerRefusal);
 });
 
+it('refuses an unknown kind in the words that nodes of 0.3.0 look for', () => {
+  expect(() => inboxWithout().onRequest('n2', 239, new Uint8Array())).toThrow(
+    'does not know requests of kind',
+  );
+});
+
 it('does not start while a kind has no handler', () => {
   for (const [name, message] of Object.entries(messages))
     expect(() => inboxWithout(message).start()).toThrow(name);

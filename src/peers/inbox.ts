@@ -44,6 +44,7 @@ export class Inbox {
 
   readonly onRequest: RequestHandler = (from, kind, bytes) => {
     const answer = this.#handlers.request.get(kind)?.(from, bytes);
+    // Nodes of 0.3.0 know this refusal by its words.
     if (answer === undefined) throw new PeerRefusal(`${this.#self} does not know requests of kind ${kind}`);
     return answer;
   };

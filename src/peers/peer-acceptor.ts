@@ -22,16 +22,18 @@ import {
 import {
   acceptanceHead,
   answerToProve,
-  cutsFrames,
   type Judgement,
   judge,
   type PeerProver,
   proofHeader,
-  pulseVersion,
+  type Refusal,
   refusalAnswer,
+  refused,
 } from './peer-handshake.ts';
 import type { PeerLimits } from './peer-limits.ts';
+import type { DialledState } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
+import { oldestVersion, pulseVersion } from './peer-versions.ts';
 import { watchPulse } from './pulse/watch.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
@@ -61,8 +63,10 @@ export interface PeerAcceptorOptions {
   readonly isPeer: (name: string) => boolean;
   readonly onMessage: MessageHandler;
   readonly onRequest: RequestHandler;
-  /** Called when the peer has just opened a stream. */
+  /** Called when the peer has just asked for a stream. */
   readonly onHeard: (peer: string, at: string | undefined) => void;
+  /** Calls back with the state of this node's own link to the peer, when no dial is under way. */
+  readonly afterDial: (peer: string, callback: (state: DialledState) => void) => void;
   /** Called when the pulse of a peer has stopped: its machine is probably gone. */
   readonly onPulseStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
@@ -102,7 +106,11 @@ export class PeerAcceptor {
     );
     if (judgement.kind === 'refused') this.#refuse(socket, judgement);
     else if (judgement.version === pulseVersion) this.#watch(judgement, socket);
-    else this.#welcome(judgement, socket, head);
+    else if (judgement.version === oldestVersion) this.#welcomeUnlessTooOld(judgement, socket, head);
+    else {
+      this.#welcome(judgement, socket, head);
+      this.#options.onHeard(judgement.peer, judgement.at);
+    }
   }
 
   drop(peer: string): void {
@@ -120,11 +128,11 @@ export class PeerAcceptor {
 
   #otherCalled(name: string, process: string): string | undefined {
     const present = this.#accepted.get(name);
-    if (present === undefined || process === '' || present.process === '') return undefined;
+    if (present === undefined) return undefined;
     return present.process === process || present.stream.isSilent ? undefined : present.address;
   }
 
-  #refuse(socket: Socket, judgement: Extract<Judgement, { kind: 'refused' }>): void {
+  #refuse(socket: Socket, judgement: Refusal): void {
     const { clock, limits, log } = this.#options;
     const line = `${socket.remoteAddress} ${judgement.reason}`;
     // Repeated refusals are logged once. Only the last one is remembered, so many different callers use no memory.
@@ -138,15 +146,35 @@ export class PeerAcceptor {
     socket.end(refusalAnswer(judgement));
   }
 
+  /** The invitation does not show the peer's release. This node's own dial does: see peer-versions.ts. */
+  #welcomeUnlessTooOld(
+    judgement: Extract<Judgement, { kind: 'accepted' }>,
+    socket: Socket,
+    head: Uint8Array,
+  ): void {
+    const { afterDial, onHeard, self } = this.#options;
+    const { at, peer } = judgement;
+    socket.on('error', () => socket.destroy());
+    onHeard(peer, at);
+    afterDial(peer, (link) => {
+      if (this.#isClosed) socket.destroy();
+      else if (link.kind === 'up') this.#welcome(judgement, socket, head);
+      else if (link.isTooOld === true) this.#refuse(socket, refused(426, 'wrong_version', link.reason));
+      else {
+        const reason = `${self} has to reach ${peer} to learn its release, and cannot: ${link.reason}`;
+        this.#refuse(socket, refused(503, 'service_unavailable', reason));
+      }
+    });
+  }
+
   #welcome(
-    { at, peer, process, version, proof }: Extract<Judgement, { kind: 'accepted' }>,
+    { peer, process, version, proof }: Extract<Judgement, { kind: 'accepted' }>,
     socket: Socket,
     head: Uint8Array,
   ): void {
     this.#accepted.get(peer)?.stream.destroy('replaced by a newer stream');
     socket.write(acceptanceHead(version, this.#options.prover.prove(answerToProve(proof))));
-    this.#open({ peer, process, version }, socket, head);
-    this.#options.onHeard(peer, at);
+    this.#open({ peer, process }, socket, head);
   }
 
   #watch({ peer, proof }: Extract<Judgement, { kind: 'accepted' }>, socket: Socket): void {
@@ -167,11 +195,7 @@ export class PeerAcceptor {
     socket.write(acceptanceHead(pulseVersion, prover.prove(answerToProve(proof))));
   }
 
-  #open(
-    { peer, process, version }: Pick<Accepted, 'peer' | 'process'> & { readonly version: string },
-    socket: Socket,
-    head: Uint8Array,
-  ): void {
+  #open({ peer, process }: Pick<Accepted, 'peer' | 'process'>, socket: Socket, head: Uint8Array): void {
     const { clock, limits, onDefect } = this.#options;
     const { promise: closed, resolve } = withResolver();
     const stream = new PeerStream({
@@ -179,7 +203,6 @@ export class PeerAcceptor {
       clock,
       limits,
       onDefect,
-      cutsFrames: cutsFrames(version),
       onFrame: (frame) => this.#onFrame(accepted, frame),
       onClosed: (reason) => {
         if (this.#accepted.get(peer) === accepted) this.#accepted.delete(peer);

@@ -3,18 +3,20 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import {
   answerToProve,
   type Invitation,
+  namesRetiredVersion,
   type PeerProver,
-  peerVersions,
   proofHeader,
   targetOf,
   whyNotProven,
 } from './peer-handshake.ts';
+import { oldestVersion, presentVersion, pulseVersion, whyTooOld } from './peer-versions.ts';
 
 const refusalBytesMax = 4_096;
 
@@ -30,7 +32,7 @@ export interface DialOptions {
 export type DialOutcome =
   | { readonly kind: 'open'; readonly socket: Socket; readonly head: Buffer; readonly version: string }
   /** The peer answered and refused. Further attempts cannot succeed until a person changes something. */
-  | { readonly kind: 'refused'; readonly reason: string }
+  | { readonly kind: 'refused'; readonly reason: string; readonly isTooOld?: boolean }
   | { readonly kind: 'unreachable'; readonly reason: string };
 
 /**
@@ -38,13 +40,27 @@ export type DialOutcome =
  * @returns a function that gives up the attempt, so that `settled` is not called
  */
 export function dialPeer(options: DialOptions, settled: (outcome: DialOutcome) => void): () => void {
+  let cancel = offer([presentVersion, pulseVersion], options, (outcome) => {
+    if (outcome.kind !== 'open' || outcome.version === presentVersion) return settled(outcome);
+    // The peer chose the pulse, so it runs the oldest release that may be a peer: see peer-versions.ts.
+    discard(outcome.socket);
+    cancel = offer([oldestVersion], options, settled);
+  });
+  return () => cancel();
+}
+
+function offer(
+  versions: readonly string[],
+  options: DialOptions,
+  settled: (outcome: DialOutcome) => void,
+): () => void {
   const { url, invitation, prover, clock, connectMsMax, trust = systemTrust } = options;
   const target = targetOf(invitation);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
     ...trust(),
     agent: false,
-    headers: { Connection: 'Upgrade', Upgrade: peerVersions.join(', '), [proofHeader]: proof },
+    headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [proofHeader]: proof },
   });
   let isSettled = false;
   const cancelDeadline = clock.after(connectMsMax, () =>
@@ -58,17 +74,20 @@ export function dialPeer(options: DialOptions, settled: (outcome: DialOutcome) =
     if (outcome !== undefined) settled(outcome);
   }
   request.on('upgrade', (answer, socket, head) => {
-    const reason = whyNotTrusted(answer, { proof, to: invitation.to, prover });
+    const reason = whyNotTrusted(answer, { proof, to: invitation.to, prover, versions });
     if (reason === undefined && !isSettled) {
       const version = answer.headers.upgrade ?? '';
       return settle({ kind: 'open', socket: socket as Socket, head, version });
     }
-    // Node has removed its own listeners, and an error of an unused socket must not end the process.
-    socket.on('error', () => undefined);
-    socket.destroy();
+    discard(socket);
     if (reason !== undefined) settle({ kind: 'refused', reason });
   });
-  request.on('response', (answer) => readRefusal(answer, (reason) => settle({ kind: 'refused', reason })));
+  request.on('response', (answer) => {
+    const isTooOld = answer.statusCode === 426 && namesRetiredVersion(answer.headers.upgrade);
+    readRefusal(answer, (reason) =>
+      settle({ kind: 'refused', reason: isTooOld ? whyTooOld(invitation.to) : reason, isTooOld }),
+    );
+  });
   request.on('error', (error: NodeJS.ErrnoException) => {
     const reason = tlsReason(error);
     if (reason !== undefined) settle({ kind: 'refused', reason: `No TLS with ${url}: ${reason}.` });
@@ -78,12 +97,24 @@ export function dialPeer(options: DialOptions, settled: (outcome: DialOutcome) =
   return () => settle(undefined);
 }
 
+function discard(socket: Duplex): void {
+  // Node has removed its own listeners, and an error of an unused socket must not end the process.
+  socket.on('error', () => undefined);
+  socket.destroy();
+}
+
+interface Offered {
+  readonly proof: string;
+  readonly to: string;
+  readonly prover: PeerProver;
+  readonly versions: readonly string[];
+}
+
 function whyNotTrusted(
   { statusCode, headers }: IncomingMessage,
-  { proof, to, prover }: { readonly proof: string; readonly to: string; readonly prover: PeerProver },
+  { proof, to, prover, versions }: Offered,
 ): string | undefined {
-  if (statusCode !== 101 || !peerVersions.includes(headers.upgrade ?? ''))
-    return 'It is not a node of Tercet.';
+  if (statusCode !== 101 || !versions.includes(headers.upgrade ?? '')) return 'It is not a node of Tercet.';
   const answered = headers[proofHeader];
   const outcome = prover.check(typeof answered === 'string' ? answered : '', answerToProve(proof));
   if (outcome.kind !== 'proven') return whyNotProven(outcome);
@@ -107,6 +138,6 @@ function reasonIn(text: string): string {
     const { reason } = JSON.parse(text) as { reason?: unknown };
     return typeof reason === 'string' ? reason : 'no reason was given';
   } catch {
-    return 'it is not a node of Tercet, or of a version without streams between nodes';
+    return 'it is not a node of Tercet';
   }
 }

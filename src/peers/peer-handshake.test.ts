@@ -1,8 +1,9 @@
 import { createServer } from 'node:http';
 import { type AddressInfo, createConnection, type Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
-import { FrameReader, packFrames } from './peer-frames.ts';
-import { targetOf } from './peer-handshake.ts';
+import type { Duplex } from 'node:stream';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { packFrames } from './peer-frames.ts';
+import { acceptanceHead, answerToProve, proofHeader, targetOf } from './peer-handshake.ts';
 import {
   bytesOf,
   closeTestNodes,
@@ -36,7 +37,7 @@ async function knock(
     `GET ${path} HTTP/1.1`,
     'Host: n1',
     'Connection: Upgrade',
-    `Upgrade: ${upgrade ?? 'tercet-peer/1'}`,
+    `Upgrade: ${upgrade ?? 'tercet-peer/3'}`,
     `Tercet-Peer: ${proof ?? proverOf('n2').prove({ method: 'GET', target: path })}`,
   ];
   const socket = createConnection({ host: '127.0.0.1', port: n1.port });
@@ -90,7 +91,9 @@ test('a peer of another cluster is refused, and the line names both', async () =
 test('who is not meant, not known or of another version is refused with the reason', async () => {
   const n1 = await startNode('n1', { peers: ['n2'] });
   const asN2 = (target: string) => ({ target, proof: proverOf('n2').prove({ method: 'GET', target }) });
-  expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain('426 This node speaks tercet-peer/2');
+  expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain(
+    '426 This node speaks tercet-peer/3, tercet-peer/2',
+  );
   expect(await reasonOf(n1, asN2(targetOf({ from: 'n2', to: 'n3', ...run })))).toContain(
     '409 This is n1, not "n3"',
   );
@@ -105,24 +108,74 @@ test('who is not meant, not known or of another version is refused with the reas
 
 test('of several versions the first that both speak is taken', async () => {
   const n1 = await startNode('n1', { peers: ['n2'] });
-  const { socket, answer } = await knock(n1, { upgrade: 'tercet-peer/9, tercet-peer/1' });
-  expect(answer).toMatch(/^HTTP\/1\.1 101 .*Upgrade: tercet-peer\/1\r\n/s);
+  const { socket, answer } = await knock(n1, { upgrade: 'tercet-peer/9, tercet-peer/3' });
+  expect(answer).toMatch(/^HTTP\/1\.1 101 .*Upgrade: tercet-peer\/3\r\n/s);
   socket.destroy();
 });
 
-test('a node of before long frames were cut gets them whole', async () => {
-  const n1 = await startNode('n1', { peers: ['n2'] });
-  const { socket } = await knock(n1, { upgrade: 'tercet-peer/1' });
-  const body = Buffer.alloc(1_000_000, 'long');
-  const reader = new FrameReader(body.length);
-  const answers: [kind: number, isSame: boolean][] = [];
-  socket.on('data', (chunk) => {
-    for (const frame of reader.push(chunk))
-      if (frame.id === 7) answers.push([frame.kind, body.equals(frame.body)]);
+/** The handshake of a released node `n2`, which takes the first offered version among `takes`. Its streams stay silent. */
+async function startReleased(takes: readonly string[]) {
+  const chosen: string[] = [];
+  const sockets: Duplex[] = [];
+  const server = createServer().on('upgrade', ({ headers }, socket) => {
+    sockets.push(socket.on('error', () => socket.destroy()));
+    const version = headers.upgrade?.split(', ').find((offered) => takes.includes(offered));
+    if (version === undefined) {
+      socket.end(`HTTP/1.1 426 Upgrade Required\r\nUpgrade: ${takes.join(', ')}\r\n\r\n`);
+      return;
+    }
+    chosen.push(version);
+    socket.write(acceptanceHead(version, proverOf('n2').prove(answerToProve(String(headers[proofHeader])))));
   });
-  for (const bytes of packFrames([{ kind: 16, id: 7, body }])) socket.write(bytes);
-  await until(() => expect(answers).toEqual([[240, true]]));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  return { chosen, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+const releasedOffer = 'tercet-peer/2, tercet-peer/1';
+
+test.each([
+  { release: '0.1.0 with format 1', offer: 'tercet-peer/1' },
+  { release: '0.1.0 with format 2', offer: releasedOffer },
+])('a node of $release gets no stream either way, and both nodes learn how to upgrade', async ({ offer }) => {
+  const n2 = await startReleased(offer.split(', '));
+  const n1 = await startNode('n1');
+  n1.transport.addPeer({ name: 'n2', url: n2.url });
+  const advice = /n2 runs a release before 0\.3\.0.* to 0\.3\.0 first.* Or stop all nodes/;
+  const { socket, answer } = await knock(n1, { upgrade: offer });
   socket.destroy();
+  expect(answer).toMatch(/^HTTP\/1\.1 426 /);
+  expect(answer).toMatch(advice);
+  n1.transport.start();
+  const line = { level: 'warn', message: 'no link to a peer', reason: expect.stringMatching(advice) };
+  await until(() => expect(n1.logged).toContainEqual(line));
+  expect(n2.chosen).toEqual([]);
+});
+
+test('a node of 0.3.0 gets streams both ways, also at a new address', async () => {
+  const n2 = await startReleased(['tercet-peer/2', 'tercet-peer/1', 'tercet-peer/pulse']);
+  const n1 = await startNode('n1', { peers: ['n2'] });
+  const target = targetOf({ from: 'n2', to: 'n1', at: n2.url, ...run });
+  await until(async () => {
+    const { socket, answer } = await knock(n1, { target, upgrade: releasedOffer });
+    socket.destroy();
+    expect(answer).toMatch(/^HTTP\/1\.1 101 .*Upgrade: tercet-peer\/2\r\n/s);
+  });
+  expect(n1.transport.linkState('n2').kind).toBe('up');
+  expect(n2.chosen).toEqual(['tercet-peer/pulse', 'tercet-peer/2']);
+});
+
+test('a node whose release cannot be found out gets no stream', async () => {
+  const gone = await startNode('n2');
+  const n1 = await startNode('n1');
+  await gone.close();
+  n1.transport.addPeer({ name: 'n2', url: gone.url });
+  expect(await reasonOf(n1, { upgrade: releasedOffer })).toContain(
+    '503 n1 has to reach n2 to learn its release',
+  );
 });
 
 test('an invitation that was overheard is of no use a second time', async () => {
@@ -140,7 +193,7 @@ test('one who listens at the address of a peer without its secret is told nothin
   impostor.on('upgrade', (_request, socket) => {
     // A refused node may be cut off in the middle of its message.
     socket.on('error', () => socket.destroy());
-    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: tercet-peer/1\r\n\r\n');
+    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: tercet-peer/3\r\n\r\n');
     socket.on('data', (chunk: Buffer) => heard.push(chunk));
     socket.on('end', () => socket.end());
   });

@@ -2,10 +2,10 @@
  * The start of a stream between two nodes: an HTTP upgrade, after which the connection carries frames.
  *
  *   n1 → n2   GET /_peer?from=n1&to=n2&cluster=<uuid>&process=<hex> HTTP/1.1
- *             Connection: Upgrade          Upgrade: tercet-peer/1
+ *             Connection: Upgrade          Upgrade: tercet-peer/3
  *             Tercet-Peer: <n1's proof of this method and target>
  *   n2 → n1   HTTP/1.1 101 Switching Protocols
- *             Connection: Upgrade          Upgrade: tercet-peer/1
+ *             Connection: Upgrade          Upgrade: tercet-peer/3
  *             Tercet-Peer: <n2's proof of n1's proof>
  *
  * Both ends prove that they have the secret, so a stranger at a peer's address gets no documents. `to` and `cluster` detect
@@ -13,17 +13,14 @@
  * and detects two nodes that run under one name. Without it they would close each other's streams again and again, and look to
  * all others like one node with a bad connection.
  *
- * Versions: the dialling node lists all versions that it supports, best first. The other node takes the first one that it
- * supports too, or answers 426 with its own list. Version 2 sends long frames in pieces (peer-frames.ts).
+ * Versions: the dialling node lists versions, best first. The other node takes the first one that it
+ * supports too, or answers 426 with its own list. peer-versions.ts names them.
  */
 
 import { STATUS_CODES } from 'node:http';
+import { peerVersions, pulseVersion, retiredVersion, whyTooOld } from './peer-versions.ts';
 
 const peerPath = '/_peer';
-const withoutPieces = 'tercet-peer/1';
-export const peerVersions: readonly string[] = ['tercet-peer/2', withoutPieces];
-/** In place of a version: the connection carries no frames, only a pulse (pulse/pulse.ts). */
-export const pulseVersion = 'tercet-peer/pulse';
 /** The header of src/access/peer-proof.ts. */
 export const proofHeader = 'tercet-peer';
 
@@ -61,11 +58,6 @@ export function targetOf({ at, from, to, cluster, process }: Invitation): string
   return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, ...(at !== undefined && { at }) })}`;
 }
 
-/** Whether a node that speaks this version takes long frames in pieces. */
-export function cutsFrames(version: string): boolean {
-  return version !== withoutPieces;
-}
-
 /** The text that the accepting node proves: it shows that the node has seen this very invitation. */
 export function answerToProve(invitationProof: string): ProvenRequest {
   return { method: '101', target: invitationProof };
@@ -80,14 +72,20 @@ export type Judgement =
   | {
       readonly kind: 'accepted';
       readonly peer: string;
-      /** Empty if the node runs an older version, which does not send it. */
       readonly process: string;
       /** Undefined: the node did not send it. */
       readonly at: string | undefined;
       readonly version: string;
       readonly proof: string;
     }
-  | { readonly kind: 'refused'; readonly status: number; readonly error: string; readonly reason: string };
+  | Refusal;
+
+export interface Refusal {
+  readonly kind: 'refused';
+  readonly status: number;
+  readonly error: string;
+  readonly reason: string;
+}
 
 export interface JudgeContext {
   readonly self: string;
@@ -144,13 +142,16 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
       `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`,
     );
   const version = tokensOf(upgrade).find((token) => peerVersions.includes(token) || token === pulseVersion);
-  return version === undefined
-    ? refused(
-        426,
-        'wrong_version',
-        `This node speaks ${peerVersions.join(', ')}: update the older of the two.`,
-      )
-    : { kind: 'accepted', peer: from, process, at: asked.get('at') ?? undefined, version, proof };
+  if (version !== undefined)
+    return { kind: 'accepted', peer: from, process, at: asked.get('at') ?? undefined, version, proof };
+  const reason = namesRetiredVersion(upgrade)
+    ? whyTooOld(from)
+    : `This node speaks ${peerVersions.join(', ')}: update the older of the two.`;
+  return refused(426, 'wrong_version', reason);
+}
+
+export function namesRetiredVersion(upgrade: string | undefined): boolean {
+  return tokensOf(upgrade).includes(retiredVersion);
 }
 
 export function whyNotProven(outcome: NotProven): string {
@@ -168,7 +169,7 @@ export function acceptanceHead(version: string, proof: string): string {
   return headOf(101, ['Connection: Upgrade', `Upgrade: ${version}`, `Tercet-Peer: ${proof}`]);
 }
 
-export function refusalAnswer({ status, error, reason }: Extract<Judgement, { kind: 'refused' }>): string {
+export function refusalAnswer({ status, error, reason }: Refusal): string {
   const body = `${JSON.stringify({ error, reason })}\n`;
   const versions =
     status === 426
@@ -186,7 +187,7 @@ function headOf(status: number, headers: readonly string[]): string {
   return [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, ...headers, '', ''].join('\r\n');
 }
 
-function refused(status: number, error: string, reason: string): Judgement {
+export function refused(status: number, error: string, reason: string): Refusal {
   return { kind: 'refused', status, error, reason };
 }
 

@@ -26,7 +26,7 @@ import {
   refusedKind,
   type SentFrame,
 } from './peer-frames.ts';
-import { cutsFrames, type PeerProver } from './peer-handshake.ts';
+import type { PeerProver } from './peer-handshake.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { type Order, type Outgoing, PeerStream } from './peer-stream.ts';
 
@@ -35,15 +35,18 @@ export type LinkState =
   /** `sinceMs`: milliseconds since 1970. */
   | { readonly kind: 'up'; readonly sinceMs: number }
   /**
-   * `isRefused`: the peer answered and refused the stream, so a person has to change something. `isGone`: the peer's machine
-   * answered that no process listens there.
+   * `isRefused`: the peer answered and refused the stream, so a person has to change something. `isTooOld`: the cause is
+   * the peer's release. `isGone`: the peer's machine answered that no process listens there.
    */
   | {
       readonly kind: 'down';
       readonly reason: string;
       readonly isRefused: boolean;
+      readonly isTooOld?: boolean;
       readonly isGone?: boolean;
     };
+
+export type DialledState = Exclude<LinkState, { kind: 'connecting' }>;
 
 /** The outcome of a message as far as this node can know. A message that was sent may still be lost. */
 export type SendOutcome = 'sent' | 'link_down' | 'queue_full' | 'too_large';
@@ -109,6 +112,7 @@ const nobodyListens = 'ECONNREFUSED';
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #pending = new Map<number, Pending>();
+  readonly #awaitingDial: ((state: DialledState) => void)[] = [];
   #state: LinkState = { kind: 'down', reason: 'not started', isRefused: false };
   #stream: PeerStream | undefined;
   #lastId = 0;
@@ -133,10 +137,16 @@ export class PeerLink {
     return this.#state;
   }
 
-  /** The peer has opened a stream to this node, and reported its address. */
+  /** The peer has dialled this node, and reported its address. */
   heard(at: string | undefined): void {
     this.#saidUrl = at;
     this.wake();
+  }
+
+  /** Calls back when the dial that is under way has ended, or at once. */
+  afterDial(callback: (state: DialledState) => void): void {
+    if (this.#state.kind === 'connecting') this.#awaitingDial.push(callback);
+    else callback(this.#state);
   }
 
   /** Dials now, unless a dial is under way or the link is up. Called at the start, and when the peer was heard from. */
@@ -207,17 +217,16 @@ export class PeerLink {
 
   #onDialled(outcome: DialOutcome): void {
     if (outcome.kind === 'open') this.#onOpen(outcome);
-    else this.#onDown(outcome.reason, outcome.kind === 'refused');
+    else this.#onDown(outcome);
   }
 
-  #onOpen({ socket, head, version }: Extract<DialOutcome, { kind: 'open' }>): void {
+  #onOpen({ socket, head }: Extract<DialOutcome, { kind: 'open' }>): void {
     const { clock, limits, log, peer, onDefect } = this.#options;
     const stream = new PeerStream({
       socket,
       clock,
       limits,
       onDefect,
-      cutsFrames: cutsFrames(version),
       onFrame: (frame) => this.#onFrame(frame),
       onSteady: () => {
         this.#failures = 0;
@@ -234,13 +243,15 @@ export class PeerLink {
   #onStreamClosed(reason: string): void {
     this.#stream = undefined;
     for (const id of [...this.#pending.keys()]) this.#fail(id, 'link_lost');
-    this.#onDown(reason, false, 'at_once');
+    this.#onDown({ kind: 'unreachable', reason }, 'at_once');
     this.#whenClosed();
   }
 
   /** @param again `at_once` after a lost stream: a follower has to know quickly whether its leader is still there */
-  #onDown(reason: string, isRefused: boolean, again: 'at_once' | 'later' = 'later'): void {
+  #onDown(cause: Exclude<DialOutcome, { kind: 'open' }>, again: 'at_once' | 'later' = 'later'): void {
     const { peer, clock, limits, log, random } = this.#options;
+    const { reason } = cause;
+    const isRefused = cause.kind === 'refused';
     if (!this.#isClosed) {
       // A reason that repeats is logged once.
       if (reason !== this.#loggedReason)
@@ -252,7 +263,7 @@ export class PeerLink {
       // Half of the delay is random, so that nodes that lost each other at the same time do not dial at the same time.
       this.#cancelWait = clock.after(delayMs * (0.5 + random.next() / 2), () => this.wake());
     }
-    this.#setState({ kind: 'down', reason, isRefused, isGone: reason === nobodyListens });
+    this.#setState({ ...cause, kind: 'down', isRefused, isGone: reason === nobodyListens });
   }
 
   #onFrame({ kind, id, body }: Frame): void {
@@ -289,6 +300,7 @@ export class PeerLink {
   #setState(state: LinkState): void {
     this.#state = state;
     this.#options.onState(state);
+    if (state.kind !== 'connecting') for (const callback of this.#awaitingDial.splice(0)) callback(state);
   }
 }
 

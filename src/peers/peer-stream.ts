@@ -60,8 +60,6 @@ export interface PeerStreamOptions {
   readonly socket: Socket;
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  /** Whether the peer takes long frames in pieces. */
-  readonly cutsFrames: boolean;
   /** Throws GarbageError for invalid content. Any other error is a defect of the program. */
   readonly onFrame: (frame: Frame) => void;
   /** Called at every heartbeat after the first: the stream has proved stable. */
@@ -226,7 +224,6 @@ export class PeerStream {
   }
 
   #isForLong(bytes: number, order: Order): boolean {
-    if (!this.#options.cutsFrames) return false;
     return bytes > shortBytesMax || (order === 'kept' && this.#long.length + this.#pieces.length > 0);
   }
 

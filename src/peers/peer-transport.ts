@@ -27,7 +27,7 @@ import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { type MessageHandler, PeerAcceptor, type RequestHandler } from './peer-acceptor.ts';
 import type { MessageBytes } from './peer-frames.ts';
-import { type PeerProver, proofHeader, pulseVersion, targetOf } from './peer-handshake.ts';
+import { type PeerProver, proofHeader, targetOf } from './peer-handshake.ts';
 import { type PeerLimits, peerLimits } from './peer-limits.ts';
 import {
   type LinkState,
@@ -37,6 +37,7 @@ import {
   type SendOutcome,
 } from './peer-link.ts';
 import type { Order } from './peer-stream.ts';
+import { pulseVersion } from './peer-versions.ts';
 import { Pulse, type PulseDial } from './pulse/pulse.ts';
 
 export interface PeerTransportOptions {
@@ -121,6 +122,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     limits,
     isPeer: (name) => links.has(name),
     onHeard: (peer, at) => links.get(peer)?.heard(at),
+    afterDial: (peer, callback) => links.get(peer)?.afterDial(callback),
   });
   const pulse = new Pulse({
     ...options,

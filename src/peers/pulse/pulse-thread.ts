@@ -9,7 +9,7 @@ import { orderMs, type PulseDial, type PulseOrder, pulseMs } from './pulse.ts';
 
 const connectMsMax = 3_000;
 const orderLastsMs = 3 * orderMs;
-/** A node of an earlier release refuses the pulse, and says so in its log. */
+/** A peer that refuses the pulse says so in its log each time. */
 const afterRefusalMs = 60_000;
 const beat = Buffer.of(0);
 

@@ -4,7 +4,7 @@
  *     a long request holds the leader    its messages stop, the pulse goes on   followers wait for the election timeout
  *     its machine loses power            both stop                              followers elect after 0.35 s (watch.ts)
  *
- * The pulse only shortens a wait. Where it is missing, as from an idle leader or an earlier release, the election timeout decides.
+ * The pulse only shortens a wait. Where it is missing, as from an idle leader, the election timeout decides.
  */
 
 import type { Trust } from '../../runtime/certificates.ts';

@@ -1,0 +1,33 @@
+/**
+ * The versions of the protocol between nodes, and the oldest release that may be a peer. When that release rises, delete the cases
+ * for the releases below it, and give the table in docs/operations.md a row. Stored data of every release keeps opening.
+ *
+ *   release           offers    takes the pulse
+ *   0.1.0, format 1   1         no
+ *   0.1.0, format 2   2, 1      no
+ *   0.3.0             2, 1      yes
+ *   since 0.4.0       3         yes                 the frames of version 2, which it takes from 0.3.0
+ *
+ * Only the pulse tells 0.3.0 from the release before it. So a node offers version 3, and the pulse as its second choice. A peer
+ * that chooses the pulse runs 0.3.0, and is dialled again with version 2 (peer-dial.ts). An invitation with version 2 waits until
+ * the node has dialled back in this way (peer-acceptor.ts). So no frame ever passes between this node and an older one.
+ */
+
+const oldestPeerRelease = '0.3.0';
+
+export const presentVersion = 'tercet-peer/3';
+export const oldestVersion = 'tercet-peer/2';
+/** The best one first. */
+export const peerVersions: readonly string[] = [presentVersion, oldestVersion];
+/** In place of a version: the connection carries no frames, only a pulse (pulse/pulse.ts). */
+export const pulseVersion = 'tercet-peer/pulse';
+/** A node that has no version in common with this one, and speaks this one, is the older of the two. */
+export const retiredVersion = 'tercet-peer/1';
+
+/** Both nodes log this reason, and `tercet status` shows it. */
+export function whyTooOld(peer: string): string {
+  return (
+    `${peer} runs a release before ${oldestPeerRelease}, the oldest one that may be a peer. Upgrade all nodes to ` +
+    `${oldestPeerRelease} first, one after the other. Or stop all nodes, upgrade them, and start them again.`
+  );
+}
