@@ -79,8 +79,7 @@ function take(next: Overview): void {
   const known = new Set(events.peek().map(({ id }) => id));
   const told = next.nodes.map((node) => node.events ?? []);
   hasGap = told.some((some) => some.length === eventsAsked.latest && !known.has(some[0]!.id));
-  // A node of an earlier release answers without its health, and has no overview to go on with.
-  learnNodes(next.nodes.filter(({ answers, health }) => health || !answers).flatMap(({ url }) => url ?? []));
+  learnNodes(next.nodes.flatMap(({ url }) => url ?? []));
   batch(() => {
     overview.value = next;
     failure.value = undefined;

@@ -17,8 +17,6 @@ export interface History {
   readonly revisions: readonly ListedRevision[];
 }
 
-export async function readHistory({ db, id }: Address, limit: number): Promise<History> {
-  const history = await ask<History>(documentPath(db, id), { query: { revisions: 'graph', limit } });
-  // A node of an earlier release, to which the request may be forwarded, answers with the document.
-  return '_rev' in history ? { rev: String(history._rev), total: 0, revisions: [] } : history;
+export function readHistory({ db, id }: Address, limit: number): Promise<History> {
+  return ask<History>(documentPath(db, id), { query: { revisions: 'graph', limit } });
 }

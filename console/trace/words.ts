@@ -30,7 +30,7 @@ export const words = dictionary({
     later: (nodes: string) => `Later: ${nodes}.`,
     unrecorded: 'not recorded',
     missing: (nodes: string) =>
-      `Steps of ${nodes} are missing. Such a node is silent, runs an earlier release, or saw too many writes.`,
+      `Steps of ${nodes} are missing. Such a node is silent, or saw too many writes.`,
     uncertainty: (time: string) =>
       `The clocks of the nodes are aligned to ± ${time}. Long pauses are drawn shorter.`,
     laboratory: 'Play it in the laboratory',
@@ -78,8 +78,7 @@ export const words = dictionary({
       nodes ? `그때까지 디스크에 기록한 노드: ${nodes}.` : '그때까지 디스크 기록이 확인된 노드는 없습니다.',
     later: (nodes) => `응답 뒤에 기록한 노드: ${nodes}.`,
     unrecorded: '기록 없음',
-    missing: (nodes) =>
-      `${nodes} 노드의 단계가 빠져 있습니다. 응답이 없거나, 이전 버전이거나, 쓰기가 너무 많았던 노드입니다.`,
+    missing: (nodes) => `${nodes} 노드의 단계가 빠져 있습니다. 응답이 없거나 쓰기가 너무 많았던 노드입니다.`,
     uncertainty: (time) => `노드 간 시계 오차는 ± ${time} 이내입니다. 긴 공백은 줄여서 그립니다.`,
     laboratory: '실험실에서 재생',
     diagram: '쓰기가 노드 사이를 지나간 길입니다. 아래 표에 같은 단계가 있습니다.',

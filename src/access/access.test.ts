@@ -35,6 +35,7 @@ async function openAccess(admins: Record<string, string> = { root: 'toor' }, cat
     clock,
     hashIterations,
     sessionMs: 600_000,
+    tooOldPeers: new Map([['old', 'Upgrade it.']]),
     ...(catchUp && { catchUp }),
   });
   const setUser = async (name: string, password: string, roles: readonly string[] = []) => {
@@ -332,6 +333,8 @@ describe('peers', () => {
       status: 503,
       reason: expect.stringContaining('differ by 120 s'),
     });
+    const old = { ...nothing, peerProof: provePeer(secret, 'old', nothing, clock.now()) };
+    await expect(login(old)).rejects.toMatchObject({ status: 503, reason: 'Upgrade it.' });
     expect(access.documentHooks?.('calendar')).toBeUndefined();
     expect(access.documentHooks?.('_users')).toBeDefined();
   });

@@ -28,6 +28,8 @@ import { type UserDocumentsContext, userDocumentHooks, userIdPrefix } from './us
 export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<AdminsContext, 'hash'> {
   /** The secret that the nodes of the cluster share. */
   readonly secret: string | undefined;
+  /** The nodes whose release is too old for a peer, each with the reason to refuse its requests. */
+  readonly tooOldPeers?: ReadonlyMap<string, string>;
   readonly clock: Clock;
   /**
    * Waits until this node can read the writes that other nodes acknowledged before the call. It never rejects: when
@@ -118,7 +120,8 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   };
   return {
     authenticate(credentials) {
-      if (credentials.peerProof !== undefined && proofs !== undefined) return provenPeer(credentials, proofs);
+      if (credentials.peerProof !== undefined && proofs !== undefined)
+        return provenPeer(credentials, proofs, context);
       const session = byCookie(credentials);
       // Another node may have signed the cookie for a user, or a password, that has not reached this node yet.
       const mayBeNew = session === undefined && cookies.read(credentials.cookie, clock.now()) !== undefined;
@@ -158,14 +161,15 @@ export async function createAccess(context: AccessContext): Promise<Access> {
 }
 
 /**
- * @throws TercetError `unauthorized`; `service_unavailable` when only the clocks are wrong. The client behind the
+ * @throws TercetError `unauthorized`; `service_unavailable` when only the clocks or the release are wrong. The client behind the
  * peer would take a 401 for a wrong password.
  */
-function provenPeer(credentials: Credentials, proofs: PeerProofs): Principal {
+function provenPeer(credentials: Credentials, proofs: PeerProofs, { tooOldPeers }: AccessContext): Principal {
   const { peerProof = '', method, target, onBehalfOf } = credentials;
   const outcome = proofs.check(peerProof, { method, target, onBehalfOf });
   switch (outcome.kind) {
     case 'proven':
+      if (tooOldPeers?.has(outcome.node)) throw failure('service_unavailable', tooOldPeers.get(outcome.node));
       if (onBehalfOf !== undefined) return principalOnBehalfOf(onBehalfOf);
       return { name: outcome.node, roles: ['_admin'], isAdmin: true, isPeer: true, by: 'peer' };
     case 'clocks_differ': {

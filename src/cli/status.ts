@@ -5,6 +5,7 @@ import { english } from '../overview/core/sentences.ts';
 import { isWell, type SeenNode, type ShownCluster } from '../overview/core/status-answers.ts';
 import { verdictOf } from '../overview/core/verdict.ts';
 import { shortMoment } from '../overview/short-moment.ts';
+import { whyTooOld } from '../peers/peer-versions.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
 import { databasesShownMax, statusText } from './status-text.ts';
@@ -78,7 +79,9 @@ async function overviewFrom(node: RunningNode, query: string): Promise<Overview>
     .json<Overview>('GET', `/_cluster/overview${query}`, { timeoutMs: answerMsMax })
     .catch(async (error: unknown) => {
       if (!(error instanceof RunningNodeError) || error.answer?.status !== 404) throw error;
-      return overviewOfEarlier(await ask(node, path, answerMsMax));
+      // A node that has a status and no overview is older than the oldest peer.
+      const { node: name } = await node.json<ShownCluster>('GET', path, { timeoutMs: answerMsMax });
+      throw new RunningNodeError(whyTooOld(name));
     });
   const nodes = overview.nodes.map(async (each): Promise<OverviewNode> => {
     if (each.name === overview.node) return { ...each, url: node.url };
@@ -90,32 +93,13 @@ async function overviewFrom(node: RunningNode, query: string): Promise<Overview>
   return { ...overview, nodes: await Promise.all(nodes) };
 }
 
-/** A node of an earlier release has no overview, and only names the others. */
-function overviewOfEarlier(cluster: ShownCluster): Overview {
-  const { node, nodes: members, region_name: region = null, split } = cluster;
-  // A node that lost its disk is two members for a while.
-  const nodes = new Map<string, OverviewNode>();
-  for (const { name, url } of [...members, ...(split?.nodes ?? [])])
-    nodes.set(name, { name, url, region: null, answers: false });
-  nodes.set(node, { name: node, url: null, region, answers: true, cluster });
-  const sorted = [...nodes.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
-  return { node, at: new Date().toISOString(), nodes: sorted };
-}
-
-async function ask(node: RunningNode, path: string, timeoutMs: number): Promise<ShownCluster> {
-  const cluster = await node.json<ShownCluster>('GET', path, { timeoutMs });
-  if (cluster.version !== undefined) return cluster;
-  // Nodes of earlier releases tell their version only in their welcome.
-  const { vendor } = await node.json<{ readonly vendor: { readonly version: string } }>('GET', '/', {
-    timeoutMs,
-  });
-  return { ...cluster, version: vendor.version };
-}
-
-/** Undefined when the node cannot be reached or refuses. The table shows that. */
-function askOther(node: RunningNode, path: string): Promise<ShownCluster | undefined> {
-  return ask(node, path, otherAnswerMsMax).catch((error) => {
+/** Undefined when the node cannot be reached, refuses, or is too old to name its release. The table shows that. */
+async function askOther(node: RunningNode, path: string): Promise<ShownCluster | undefined> {
+  try {
+    const cluster = await node.json<ShownCluster>('GET', path, { timeoutMs: otherAnswerMsMax });
+    return cluster.version === undefined ? undefined : cluster;
+  } catch (error) {
     if (error instanceof RunningNodeError) return undefined;
     throw error;
-  });
+  }
 }

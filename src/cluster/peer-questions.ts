@@ -72,19 +72,6 @@ export async function askForLeader(
   return typeof leader === 'string' ? leader : null;
 }
 
-/** The answer of a node to `GET /_cluster`, with its version; undefined when it does not answer in time. */
-export async function askForStatus(
-  { target, url }: { readonly url: string; readonly target: string },
-  proof: Readonly<Record<string, string>>,
-  trust: Trust,
-): Promise<object | undefined> {
-  const status = await ask(`${url}${target}`, proof, trust);
-  if (!('node' in status)) return undefined;
-  if ('version' in status) return status;
-  const { vendor } = (await ask(`${url}/`, {}, trust)) as { vendor?: { version?: unknown } };
-  return { ...status, version: vendor?.version };
-}
-
 /**
  * Returns an empty object if no JSON object came in time. A peer that is not there yet is the ordinary case: nodes of a new cluster
  * start one after the other. `fetch` is not used, because nodes would start a tenth later for it.

@@ -18,10 +18,7 @@ export interface DatabaseSettings {
   readonly compactions?: number | undefined;
   /** The rule for conflicts in a multi-leader database. Absent: conflicts are kept. */
   readonly resolver?: Exclude<ConflictResolver, 'text'> | undefined;
-  /**
-   * Makes the rule `merge` the rule `text`. Nodes of earlier releases do not know that rule. They merge what they can, and leave
-   * texts to the others.
-   */
+  /** Makes the rule `merge` the rule `text`. Disks and logs have that rule in this form. */
   readonly mergesText?: boolean | undefined;
 }
 

@@ -5,11 +5,10 @@
  * far or busy node shows with a report that is a moment old, and does not pass for a silent one.
  */
 
-import type { Peer } from '../config.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { objectIn } from '../peers/peer-json.ts';
-import { isOfEarlierRelease, PeerRequestError } from '../peers/peer-link.ts';
+import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
@@ -27,8 +26,6 @@ interface ReportsContext extends Pick<Services, 'node' | 'region'> {
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly clock: Clock;
   readonly own: (wish: ReportWish) => Promise<Report>;
-  /** Asks a node of an earlier release over HTTP. */
-  readonly askEarlier: (url: string, wish: ReportWish) => Promise<Report | undefined>;
 }
 
 /** The end of a question. */
@@ -74,7 +71,7 @@ export class Reports {
 
   async #other(name: string, url: string | null, wish: ReportWish): Promise<OverviewNode> {
     const { clock, node, region } = this.#context;
-    const asking = this.#ask({ name, url: url ?? '' }, wish).then((report) => {
+    const asking = this.#ask(name, wish).then((report) => {
       const outcome = { report, limit: wish.limit, endedAt: clock.monotonic() };
       this.#last.set(name, outcome);
       return outcome;
@@ -100,8 +97,8 @@ export class Reports {
     return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;
   }
 
-  async #ask({ name, url }: Peer, wish: ReportWish): Promise<Report | undefined> {
-    const { askEarlier, transport } = this.#context;
+  async #ask(name: string, wish: ReportWish): Promise<Report | undefined> {
+    const { transport } = this.#context;
     try {
       const question = Buffer.from(JSON.stringify(wish));
       const answer = await transport.request(name, messages.report.kind, question, {
@@ -110,7 +107,7 @@ export class Reports {
       return objectIn(answer) as unknown as Report;
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      return isOfEarlierRelease(error) ? askEarlier(url, wish) : undefined;
+      return undefined;
     }
   }
 }

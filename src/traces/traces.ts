@@ -109,7 +109,7 @@ export class NodeTraces implements Traces {
     return { now: this.#recorder.now() };
   }
 
-  /** Empty: the peer is silent, or its release knows no traces. */
+  /** Empty: the peer is silent. */
   async #ask(peer: string, question: Question): Promise<Answer> {
     try {
       const bytes = Buffer.from(JSON.stringify(question));

@@ -35,6 +35,8 @@ export interface Network {
   readonly peerHeaders: (request: ProvenRequest) => Record<string, string>;
   /** For each peer, why the two nodes do not speak with each other. This changes with every link. */
   readonly refusals: Map<string, string>;
+  /** The refusals whose cause is the peer's release. Such a peer must not copy or forward over HTTP either. */
+  readonly tooOldPeers: Map<string, string>;
 }
 
 /** The request by which a node asks another one about the cluster. */
@@ -62,6 +64,7 @@ export async function openNetwork(
     peerHeaders,
     inbox: new Inbox(name),
     refusals: new Map(),
+    tooOldPeers: new Map(),
   };
   return { ...means, transport: tapTransport(wiretap, createTransport(settings, identity, means, log)) };
 }
@@ -119,7 +122,7 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecret: secret, refusals, trust, wiretap }: Omit<Network, 'transport'>,
+  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<Network, 'transport'>,
   log: Log,
 ): PeerTransport {
   if (secret === undefined) return noPeers;
@@ -145,6 +148,8 @@ function createTransport(
     onState: (peer, state) => {
       if (state.kind === 'down' && state.isRefused) refusals.set(peer, state.reason.replace(/^\d{3}: /, ''));
       else if (state.kind !== 'connecting') refusals.delete(peer);
+      if (state.kind === 'down' && state.isTooOld === true) tooOldPeers.set(peer, state.reason);
+      else if (state.kind !== 'connecting') tooOldPeers.delete(peer);
       if (state.kind === 'down' && state.isGone === true) inbox.tellGone(peer);
     },
     onPulseStopped: (peer) => inbox.tellGone(peer),

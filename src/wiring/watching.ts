@@ -1,6 +1,5 @@
 /** Connects the overview and the events to the parts of a node that they tell of. */
 
-import { askForStatus } from '../cluster/peer-questions.ts';
 import { shownCluster } from '../http/endpoints/cluster.ts';
 import type { Region } from '../multi-leader/regions/region.ts';
 import type { ShownCluster } from '../overview/core/status-answers.ts';
@@ -20,7 +19,7 @@ export interface WatchedServices extends Services {
   readonly region: Region;
 }
 
-export function watch(parts: WatchedServices, { inbox, peerHeaders, transport, trust }: Network): Watching {
+export function watch(parts: WatchedServices, { inbox, transport }: Network): Watching {
   const { cluster, databases, node, region, replications } = parts;
   const figures = replications.figures && sparing({ clock, databases }, replications.figures);
   const services = { ...parts, replications: { ...replications, ...(figures && { figures }) } };
@@ -40,11 +39,6 @@ export function watch(parts: WatchedServices, { inbox, peerHeaders, transport, t
         cluster: shownCluster(services, cluster, limit) as ShownCluster,
         ...(count > 0 && { events: events.after(undefined).slice(-count) }),
       };
-    },
-    askEarlier: async (url, { limit }) => {
-      const target = limit === undefined ? '/_cluster' : `/_cluster?limit=${limit}`;
-      const status = await askForStatus({ url, target }, peerHeaders({ method: 'GET', target }), trust);
-      return status && { cluster: status as ShownCluster };
     },
   });
   return { overview, events, look: lookClosely };

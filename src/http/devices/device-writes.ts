@@ -1,6 +1,6 @@
 /**
  * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}}}`. A merge
- * with `attachments` names the SHA-256 of each. The member stands beside the documents, so that a leader of an earlier release still takes them.
+ * with `attachments` names the SHA-256 of each.
  */
 
 import type { Database } from '../../database/database.ts';

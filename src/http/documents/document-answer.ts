@@ -55,7 +55,7 @@ export function renderForReader(
 
 /**
  * A revision that is read with its history, as replicators do, also shows when it was made. Nodes also tell each other the
- * parents of a merge; earlier versions neither ask for them nor send them.
+ * parents of a merge.
  *
  * Clients see a lowered `_revs_limit` at once, although the stored history is stemmed later. The parent is always listed: a
  * replica that has it as a leaf would otherwise see a conflict.

@@ -102,8 +102,7 @@ export async function removeNode(exchange: Exchange, cluster: ClusterServices): 
 }
 
 /**
- * `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself, because a leader of an earlier
- * release would ignore `dry_run` and remove the node.
+ * `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself.
  */
 async function showRemoval(exchange: Exchange, cluster: ClusterServices, name: string): Promise<void> {
   if (!cluster.hasDocuments())

@@ -48,7 +48,7 @@ export async function openSession(exchange: Exchange): Promise<void> {
 
 export function closeSession(exchange: Exchange): void {
   const closed = exchange.services.access.closedSessionCookie();
-  // A node of an earlier release sets its cookie for the whole host, and that one would keep the user signed in.
+  // A browser may still have a cookie for the whole host from an earlier release, which would keep the user signed in.
   const ofHost = forwardedPrefix(exchange) === undefined ? [] : ['Set-Cookie', closed];
   sendJson(exchange, 200, { ok: true }, ['Set-Cookie', cookieFor(exchange, closed), ...ofHost]);
 }

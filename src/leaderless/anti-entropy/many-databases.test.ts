@@ -59,7 +59,7 @@ async function started() {
   const refused = new Set<number>();
   const onRequest = (kind: number) => {
     asked.push(kind);
-    if (refused.has(kind)) throw new PeerRefusal(`n2 does not know requests of kind ${kind}`);
+    if (refused.has(kind)) throw new PeerRefusal('not now');
   };
   const n1 = await startReplica('n1', { names, settings, clock });
   const n2 = await startReplica('n2', { names, settings, clock: steppedClock().clock, onRequest });
@@ -79,28 +79,21 @@ it('compares all databases in one message, and then neither asks about them nor 
   expect(looks).not.toHaveBeenCalled();
 });
 
-it.each([
-  ['this', []],
-  ['an earlier', [messages.replicaRoots.kind]],
-])(
-  'repairs what nobody reads beside a node of %s release, also after a round that failed',
-  async (_, unknown) => {
-    const { asked, n1, n2, refused, turn } = await started();
-    for (const kind of unknown) refused.add(kind);
-    await turn();
-    await n1.databases.get('person-7').edit([edit('note', {})], alone);
-    refused.add(messages.replicaInsert.kind);
-    await turn();
-    expect(n2.databases.get('person-7').documentCount()).toBe(0);
-    refused.delete(messages.replicaInsert.kind);
-    await turn();
-    expect(n2.databases.get('person-7').documentCount()).toBe(1);
-    await turn();
-    asked.length = 0;
-    await turn();
-    expect(asked).toEqual([]);
-  },
-);
+it('repairs what nobody reads, also after a round that failed', async () => {
+  const { asked, n1, n2, refused, turn } = await started();
+  await turn();
+  await n1.databases.get('person-7').edit([edit('note', {})], alone);
+  refused.add(messages.replicaInsert.kind);
+  await turn();
+  expect(n2.databases.get('person-7').documentCount()).toBe(0);
+  refused.delete(messages.replicaInsert.kind);
+  await turn();
+  expect(n2.databases.get('person-7').documentCount()).toBe(1);
+  await turn();
+  asked.length = 0;
+  await turn();
+  expect(asked).toEqual([]);
+});
 
 it('finds after a restart what the node had not compared yet, and what only the other one has', async () => {
   const { clock, n1, n2, turn } = await started();

@@ -10,7 +10,6 @@ import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { messages } from '../../peers/messages.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sumBytes } from '../core/hash-buckets.ts';
@@ -72,16 +71,10 @@ async function askRoots(
 ): Promise<readonly boolean[]> {
   const writer = new ByteWriter(roots.reduce((sum, told) => sum + bytesOf(told), 0));
   for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
-  try {
-    const answer = await transport.request(peer, messages.replicaRoots.kind, writer.written(), {
-      timeoutMs: answerMsMax,
-    });
-    return Array.from(answer, (byte) => byte === 1);
-  } catch (error) {
-    // A node of an earlier release refuses the question. It compares each database in a round of its own.
-    if (error instanceof PeerRequestError && error.kind === 'refused') return roots.map(() => false);
-    throw error;
-  }
+  const answer = await transport.request(peer, messages.replicaRoots.kind, writer.written(), {
+    timeoutMs: answerMsMax,
+  });
+  return Array.from(answer, (byte) => byte === 1);
 }
 
 /** Answers the question of another node. @throws GarbageError */

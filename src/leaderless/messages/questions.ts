@@ -6,12 +6,12 @@ import { GarbageError } from '../../peers/peer-frames.ts';
 import type { ReplicaStanding } from '../../services/leaderless-services.ts';
 import { type Grave, graveOf } from '../core/graves.ts';
 
-/** Older versions leave the optional properties out. */
+/** A node without the database tells only `members`. */
 export interface ToldStanding extends ReplicaStanding {
   /** Number of live documents on the replica. */
   readonly documents?: number;
   /** The nodes that it counts as members of the cluster. */
-  readonly members?: readonly string[];
+  readonly members: readonly string[];
   /** Whether it counts itself as an owner. */
   readonly isOwner?: boolean;
   /** The nodes that it counts as owners. */

@@ -12,9 +12,10 @@ export interface Overview {
   readonly nodes: readonly OverviewNode[];
 }
 
-/** What a node says about itself. A node of an earlier release tells only `cluster`. */
+/** What a node says about itself. */
 export interface Report {
   readonly cluster: ShownCluster;
+  /** Absent for a node that only `tercet status` itself reaches. */
   readonly health?: Health;
   readonly events?: readonly ClusterEvent[];
 }
