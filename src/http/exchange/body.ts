@@ -17,7 +17,7 @@ import type { HttpLimits, JsonObject } from '../../services/services.ts';
 import { asObject, parseJson, parseLongJson } from '../input/json-guard.ts';
 import type { JsonWeight } from '../input/json-weight.ts';
 import type { BodyShare } from '../memory/body-memory.ts';
-import { type BodyArrival, type BodyWatch, ClientGone, type Exchange } from './exchange.ts';
+import { type BodyArrival, type BodyWatch, clientGone, type Exchange } from './exchange.ts';
 
 const lingerMs = 2_000;
 /** Levels of nesting around a document, as in `{"docs":[…]}`. parseDocument checks the documents themselves. */
@@ -104,9 +104,9 @@ export function arrivingShare(exchange: Exchange): Pick<BodyShare, 'complete' | 
   // A compressed body may have arrived long ago, so that no sender is left to break off.
   const mustGoOn = (): void => {
     shared.bodies.mustBeWhole(request);
-    if (exchange.response.closed) throw new ClientGone();
+    exchange.mustHaveClient();
   };
-  exchange.keepUntilAnswered(share);
+  exchange.whenOver(() => share.release());
   return {
     holds: (bytes) => {
       mustGoOn();
@@ -172,9 +172,9 @@ function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeig
     hasDocuments ? documentBytesMax / memberBytesMin : 0,
   );
   let share: BodyShare | undefined;
-  exchange.keepUntilAnswered({ release: () => share?.release() });
+  exchange.whenOver(() => share?.release());
   return ({ bytes, members }) => {
-    if (exchange.response.closed) throw new ClientGone();
+    exchange.mustHaveClient();
     if (bytes > parsedMemory.tenantBytesMax) {
       const reason =
         `The values of the request's body need more than ${parsedMemory.tenantBytesMax} bytes of memory ` +
@@ -349,14 +349,14 @@ function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buff
       giveUp: (cause: TercetError) => stop(cause),
     };
     let isOver = false;
-    const stop = (error: TercetError | ClientGone | undefined): void => {
+    const stop = (error: Error | undefined): void => {
       if (isOver) return;
       isOver = true;
       shared.bodies.forget(arrival);
       // A complete body has no more events, so removing its listeners would only cost time.
       if (error !== undefined) request.off('data', onData).off('end', onEnd).off('close', onClose);
       share.complete();
-      if (error === undefined && arrival.bytes > passingBytesMax) exchange.keepUntilAnswered(share);
+      if (error === undefined && arrival.bytes > passingBytesMax) exchange.whenOver(() => share.release());
       else share.release();
       if (error !== undefined) reject(error);
       else resolve(pieces.joined());
@@ -370,10 +370,7 @@ function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buff
       }
     };
     const onEnd = (): void => stop(undefined);
-    const onClose = (): void => {
-      // Every request closes in the end, and creating an error is expensive.
-      if (!isOver) stop(new ClientGone());
-    };
+    const onClose = (): void => stop(clientGone);
     request.on('data', onData).on('end', onEnd).on('close', onClose);
     shared.bodies.watch(arrival);
     // The client may have gone while its request was checked. No event tells that again.
@@ -456,7 +453,7 @@ async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): Asyn
     wake?.();
   };
   const onEnd = (): void => settle('complete');
-  const onClose = (): void => settle(new ClientGone());
+  const onClose = (): void => settle(clientGone);
   request.on('data', onData).on('end', onEnd).on('close', onClose);
   shared.bodies.watch(arrival);
   if (request.destroyed) onClose();

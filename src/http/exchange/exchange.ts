@@ -14,7 +14,7 @@ import type { LeaderServices, Principal, Services } from '../../services/service
 import { parseTarget } from '../input/path.ts';
 import { parseQuery, type Query } from '../input/query.ts';
 import type { AnswerMemory } from '../memory/answer-memory.ts';
-import type { BodyMemory, BodyShare } from '../memory/body-memory.ts';
+import type { BodyMemory } from '../memory/body-memory.ts';
 import type { Compressors } from '../memory/compressors.ts';
 import type { LargeContents } from './arriving-documents.ts';
 import type { ConnectionShares } from './connection-shares.ts';
@@ -110,10 +110,11 @@ export interface BodyArrival {
   giveUp(cause: TercetError): void;
 }
 
-/** The client closed its connection, so there is no one to answer. This error ends a handler without a log line. */
-export class ClientGone extends Error {
-  override readonly name = 'ClientGone';
-}
+/**
+ * The client closed its connection, so there is no one to answer. This error ends a handler without a log line. All handlers throw
+ * the same one, because thousands of clients may go at once and each new error takes a stack trace.
+ */
+export const clientGone = new Error('The client has closed its connection.');
 
 const nothingAsked: WriteOptions = {};
 
@@ -170,7 +171,6 @@ export class Exchange {
   /** Attachments of the body that went to the disk while it arrived. */
   contents: LargeContents | undefined;
   trace: RequestTrace | undefined;
-  #abort: AbortController | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(
@@ -203,15 +203,16 @@ export class Exchange {
     return this.terms.writeOptions ?? nothingAsked;
   }
 
-  /** Aborts when the answer is complete or the client has gone, whichever comes first. */
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      const abort = new AbortController();
-      this.#abort = abort;
-      if (this.response.destroyed) abort.abort();
-      else this.response.once('close', () => abort.abort());
-    }
-    return this.#abort.signal;
+  /** To be called after a wait, so that no more work is done for nobody. @throws clientGone */
+  mustHaveClient(): void {
+    if (this.response.destroyed) throw clientGone;
+  }
+
+  /** Calls back when the answer is complete or the client has gone, at once if that has happened. The result cancels the call. */
+  whenOver(then: () => void): () => void {
+    if (this.response.destroyed) then();
+    else this.response.on('close', then);
+    return () => this.response.off('close', then);
   }
 
   /**
@@ -221,12 +222,6 @@ export class Exchange {
   endWithClient(): void {
     this.shared.endWithClient.add(this.response);
     if (this.request.socket.readableEnded) this.response.destroy();
-  }
-
-  /** Keeps the body's memory counted until the answer is sent, because its parsed form lives as long. */
-  keepUntilAnswered(share: Pick<BodyShare, 'release'>): void {
-    if (this.response.closed) share.release();
-    else this.response.once('close', () => share.release());
   }
 
   /** A header that may occur once. */

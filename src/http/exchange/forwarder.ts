@@ -35,7 +35,7 @@ import { systemTrust, type Trust } from '../../runtime/certificates.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { formatPath } from '../input/path.ts';
 import { hasBody } from './body.ts';
-import { ClientGone, type Exchange, forwardedHeader } from './exchange.ts';
+import { clientGone, type Exchange, forwardedHeader } from './exchange.ts';
 import { leaderHeader, writeHead } from './respond.ts';
 
 /** How long a replaced leader may take to report the outcome of a request itself. */
@@ -96,7 +96,7 @@ export type Patience =
 export interface Forwarder {
   /**
    * @param patience whether to give up when the other node stops leading, or when it has not begun to answer in time
-   * @throws TercetError, ClientGone when the request cannot be tried again
+   * @throws TercetError, clientGone when the request cannot be tried again
    */
   forward(exchange: Exchange, to: Destination, patience: Patience): Promise<Forwarded>;
   close(): void;
@@ -242,8 +242,7 @@ interface Outgoing {
 function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgoing): Promise<Forwarded> {
   const link = { isConnected: false };
   watchConnecting(outgoing, link);
-  const onClientGone = (): void => void outgoing.destroy(new ClientGone());
-  exchange.signal.addEventListener('abort', onClientGone, { once: true });
+  const stopWatching = exchange.whenOver(() => outgoing.destroy(clientGone));
   let isRepeatable = !isReadOnce(exchange) || isAsked;
   const notTaken = (error: TercetError): Forwarded => ({ kind: 'not_taken', isRepeatable, error });
   const answered = new Promise<Forwarded>((resolve, reject) => {
@@ -263,7 +262,7 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
       }
     });
     outgoing.on('error', (cause) => {
-      if (cause instanceof ClientGone || exchange.response.destroyed) reject(new ClientGone());
+      if (cause === clientGone || exchange.response.destroyed) reject(clientGone);
       else if (cause instanceof TercetError) reject(cause);
       else if (link.isConnected) reject(brokenOff(to, outgoing));
       else resolve(notTaken(unreachable(to)));
@@ -276,7 +275,7 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
     });
     outgoing.flushHeaders();
   } else sendBody(exchange, outgoing);
-  return answered.finally(() => exchange.signal.removeEventListener('abort', onClientGone));
+  return answered.finally(stopWatching);
 }
 
 /** Notes when the connection is made, and gives up if that takes too long. */
@@ -307,7 +306,7 @@ function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
     return;
   }
   if (request.destroyed) {
-    outgoing.destroy(new ClientGone());
+    outgoing.destroy(clientGone);
     return;
   }
   if (expectsContinue) response.writeContinue();
@@ -331,11 +330,11 @@ function relayAnswer(exchange: Exchange, reply: IncomingMessage): void {
   void passOn(exchange, reply);
 }
 
-async function passOn({ response, shared }: Exchange, reply: IncomingMessage): Promise<void> {
+async function passOn(exchange: Exchange, reply: IncomingMessage): Promise<void> {
+  const { response, shared } = exchange;
   const answer = { response, target: response };
   // Once the client is gone no one reads the rest, and a live feed would go on for ever.
-  if (response.destroyed) reply.destroy();
-  else response.once('close', () => reply.destroy());
+  exchange.whenOver(() => reply.destroy());
   try {
     for await (const chunk of reply) await shared.answers.writeAndRest(answer, [chunk]);
     await shared.answers.end(answer, []);

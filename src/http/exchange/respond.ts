@@ -6,7 +6,7 @@ import { hasBody, lingerThenCut } from './body.ts';
 import { corsHeaders } from './cors.ts';
 import { countDuration, countRefusal, countStatus } from './counters.ts';
 import { namesTag } from './entity-tag.ts';
-import { ClientGone, type Exchange } from './exchange.ts';
+import { clientGone, type Exchange } from './exchange.ts';
 
 /** A smaller answer fits into a few packets, and compressing it costs more than it saves. */
 const gzipBytesMin = 4_096;
@@ -116,7 +116,7 @@ export function sendEmpty(exchange: Exchange, status: number, headers: Headers =
  */
 export function answerError(exchange: Exchange, thrown: unknown): void {
   const { request, response } = exchange;
-  if (thrown instanceof ClientGone || response.destroyed) {
+  if (thrown === clientGone || response.destroyed) {
     request.socket.destroy();
     return;
   }

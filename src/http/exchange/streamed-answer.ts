@@ -3,12 +3,12 @@
  * client waits. A small answer leaves in one write with its length.
  *
  * A handler adds whole rows with `text` and `bytes`, and awaits `flush()` whenever `isFull`. When the client goes away
- * `flush` throws ClientGone, which ends the handler and so frees the data that it was reading.
+ * `flush` throws clientGone, which ends the handler and so frees the data that it was reading.
  */
 
 import { createGzip, type Gzip } from 'node:zlib';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { ClientGone, type Exchange } from './exchange.ts';
+import type { Exchange } from './exchange.ts';
 import { acceptsGzip, type Headers, sendBytes, sendPieces, writeHead } from './respond.ts';
 
 const chunkBytes = 65_536;
@@ -109,11 +109,11 @@ export class StreamedAnswer {
    * Hands the gathered rows to the connection, and waits while the client is behind. An answer that is not full has
    * nothing more to send for now, and rests.
    * @param source bytes of the data from which the rows were made, if these are separate and large
-   * @throws ClientGone
+   * @throws clientGone
    */
   async flush(source = 0): Promise<void> {
     const { response, shared } = this.#exchange;
-    if (response.destroyed) throw new ClientGone();
+    this.#exchange.mustHaveClient();
     const { isFull } = this;
     const pieces = this.#take();
     if (pieces.length > 0) this.#begin();
@@ -125,7 +125,7 @@ export class StreamedAnswer {
     this.#isWaiting = false;
     const pause = isFull ? yieldIfDue(this.#exchange.tenant) : undefined;
     if (pause !== undefined) await pause;
-    if (response.destroyed) throw new ClientGone();
+    this.#exchange.mustHaveClient();
   }
 
   /** Sends a heartbeat between rows, together with gathered rows. Left out if the client is behind anyway. */
@@ -146,7 +146,7 @@ export class StreamedAnswer {
 
   end(): void {
     const { response, shared } = this.#exchange;
-    if (response.destroyed) throw new ClientGone();
+    this.#exchange.mustHaveClient();
     if (!response.headersSent) {
       this.#endWhole();
     } else {

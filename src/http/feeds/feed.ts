@@ -13,7 +13,7 @@ import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
 import { timerMsMax } from '../../runtime/system-clock.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { clientGone, type Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { count, type Query } from '../input/query.ts';
 
@@ -117,11 +117,13 @@ class OpenFeed implements Feed {
   readonly kind: FeedKind;
   readonly since: string;
   readonly answer: StreamedAnswer;
-  readonly signal: AbortSignal;
-  readonly patience: AbortSignal;
+  readonly #client = new AbortController();
+  readonly #time = new AbortController();
+  readonly signal = this.#client.signal;
+  readonly patience = this.#time.signal;
   readonly #exchange: Exchange;
   readonly #timing: Timing;
-  readonly #time = new AbortController();
+  readonly #stopWatching: () => void;
   #heartbeat: NodeJS.Timeout | undefined;
   #timeout: NodeJS.Timeout | undefined;
   #rows = 0;
@@ -141,8 +143,10 @@ class OpenFeed implements Feed {
     this.answer = settings.answer;
     this.#timing = settings.timing;
     this.#exchange = exchange;
-    this.signal = exchange.signal;
-    this.patience = AbortSignal.any([exchange.signal, this.#time.signal]);
+    this.#stopWatching = exchange.whenOver(() => {
+      this.#client.abort(clientGone);
+      this.#time.abort(clientGone);
+    });
   }
 
   open(): void {
@@ -186,6 +190,7 @@ class OpenFeed implements Feed {
   }
 
   release(): void {
+    this.#stopWatching();
     clearTimeout(this.#heartbeat);
     this.#heartbeat = undefined;
     clearTimeout(this.#timeout);

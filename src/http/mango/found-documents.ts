@@ -12,7 +12,7 @@ import type { KeyRange } from '../../query/mango/key-ranges.ts';
 import type { FieldIndex, IndexScan, Plan } from '../../query/mango/planner.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { OpenIndex } from '../../services/indexes.ts';
-import { ClientGone, type Exchange } from '../exchange/exchange.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import type { Bookmark } from './bookmark.ts';
 import type { FindRequest } from './find-request.ts';
 import { definitionOf, designIndexes } from './index-documents.ts';
@@ -52,7 +52,7 @@ export async function* findDocuments(finding: Finding, plan: Plan): AsyncGenerat
     if (found !== undefined) yield found;
     const pause = yieldIfDue(exchange.tenant);
     if (pause !== undefined) await pause;
-    if (exchange.response.destroyed) throw new ClientGone();
+    exchange.mustHaveClient();
   }
 }
 

@@ -8,7 +8,7 @@ import { failure, TercetError } from '../../errors.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import { heldBytesMax } from '../exchange/connections.ts';
-import { ClientGone, type Exchange, forwardedHeader, noTerms, type Settled } from '../exchange/exchange.ts';
+import { type Exchange, forwardedHeader, noTerms, type Settled } from '../exchange/exchange.ts';
 import { missingVotes } from '../exchange/silence.ts';
 import { feedPatienceMs } from '../feeds/feed.ts';
 
@@ -159,7 +159,7 @@ async function repeatForFeed<Result>(
   { attempt, patienceMs }: { readonly attempt: () => Promise<Result>; readonly patienceMs: number },
 ): Promise<Result> {
   const deadline = performance.now() + patienceMs;
-  const { response, shared, signal } = exchange;
+  const { response, shared } = exchange;
   // A node that is being stopped hands over soon; the feed then begins and ends.
   shared.feeds.set(response, () => undefined);
   exchange.endWithClient();
@@ -170,7 +170,7 @@ async function repeatForFeed<Result>(
       } catch (error) {
         const mayPass = error instanceof TercetError && error.code === 'service_unavailable';
         if (!mayPass || causeHere(exchange) !== undefined) throw error;
-        if (signal.aborted) throw new ClientGone();
+        exchange.mustHaveClient();
         if (performance.now() >= deadline) throw error;
       }
       await leaderChange(cluster, retryMs);

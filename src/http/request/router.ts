@@ -9,7 +9,7 @@ import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Principal } from '../../services/services.ts';
 import { tooManyConnections } from '../exchange/connection-shares.ts';
 import { preflightHeaders } from '../exchange/cors.ts';
-import { ClientGone, type Exchange, type Settled } from '../exchange/exchange.ts';
+import type { Exchange, Settled } from '../exchange/exchange.ts';
 import { sendEmpty, sendError } from '../exchange/respond.ts';
 import { orAtLeader } from './at-leader.ts';
 import {
@@ -108,7 +108,7 @@ function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcom
   const pause = isUrgent ? undefined : yieldIfDue(tenant);
   if (pause === undefined) return routeWithRights(routes, exchange);
   return pause.then(() => {
-    if (response.destroyed) throw new ClientGone();
+    exchange.mustHaveClient();
     // The account may have changed while the request waited.
     exchange.principal = exchange.services.access.present(principal);
     return routeWithRights(routes, exchange);
@@ -206,7 +206,7 @@ function ofDatabase(routes: Routes, exchange: Exchange, name: string): Outcome {
   const turn = accessOf(exchange) === 'read' ? shared.answers.turn(response) : undefined;
   if (turn === undefined) return inTurn(routes, exchange, name);
   return turn.then(() => {
-    if (response.destroyed) throw new ClientGone();
+    exchange.mustHaveClient();
     return inTurn(routes, exchange, name);
   });
 }
