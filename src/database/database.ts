@@ -341,7 +341,7 @@ export class Database {
       positionAt: (place: number) => this.#positionAt(place),
       buckets: this.#buckets,
       otherFeeds: this.#otherFeeds,
-      nextCommit: (signal: AbortSignal | undefined) => this.#commits.next(signal),
+      commits: this.#commits,
     };
     return changes(context, query, startOf(query.since, this.#position(), this.#chapters.all));
   }

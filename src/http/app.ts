@@ -30,6 +30,7 @@ import { refuseForeignPage } from './request/browser-guard.ts';
 import { dispatch } from './request/router.ts';
 import { routes } from './routes.ts';
 import { answerParserError, cutWith, endWith, isLate, onceArrivedIsRead } from './server/client-errors.ts';
+import { closeInSlices } from './server/closing.ts';
 import { forwardingBytes, refuseLongHead } from './server/head-size.ts';
 import { TlsServer } from './server/tls-server.ts';
 import { attachUpgrades, connectionEvent } from './server/upgrades.ts';
@@ -164,6 +165,7 @@ function attach(server: Server, shared: Shared, open: OpenRequests): void {
       shared.shares.remove(before);
     }
     add(socket);
+    if (socket instanceof Socket) closeInSlices(socket);
     socket.once('end', () => {
       for (const { response } of open.on(socket)) if (shared.endWithClient.has(response)) response.destroy();
     });

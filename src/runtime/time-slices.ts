@@ -38,16 +38,28 @@ let emptyRounds = 0;
 /** Undefined: the work may go on at once. Otherwise it has to await the result first. */
 export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
   const now = performance.now();
+  if (now < endOfSlice(now)) return undefined;
+  return new Promise((goOn) => inNextSlice(tenant, goOn));
+}
+
+/**
+ * Queues short work, which must not throw. This is for an event that concerns thousands, such as a commit that wakes feeds: it
+ * costs far less than to wake each of them only to let it wait for its slice.
+ */
+export function inNextSlice(tenant: Tenant, work: () => void): void {
+  endOfSlice(performance.now());
+  const queue = busy.get(tenant) ?? sparse.get(tenant);
+  if (queue === undefined) sparse.set(tenant, new Set([work]));
+  else queue.add(work);
+}
+
+/** Begins a slice if there is none. */
+function endOfSlice(now: number): number {
   if (sliceEndsAt === undefined) {
     sliceEndsAt = now + sliceMs;
     setImmediate(beginRound);
   }
-  if (now < sliceEndsAt) return undefined;
-  return new Promise((goOn) => {
-    const queue = busy.get(tenant) ?? sparse.get(tenant);
-    if (queue === undefined) sparse.set(tenant, new Set([goOn]));
-    else queue.add(goOn);
-  });
+  return sliceEndsAt;
 }
 
 /** Runs pure code to its end. The code is a generator that yields wherever it may be interrupted. */

@@ -1,8 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ChangesQuery } from '../model.ts';
 import { arrival, collect, collectChanges, edit, openTestDatabase, write } from '../test-database.ts';
+import { CommitSignal } from './changes.ts';
 
 async function filled(count: number): Promise<Database> {
   const database = await openTestDatabase();
@@ -34,7 +35,12 @@ describe('The changes feed', () => {
     const database = await filled(500);
     let inTurn = 0;
     let most = 0;
+    // The clock moves only by the work of the filter.
+    let nowMs = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
+    onTestFinished(() => clock.mockRestore());
     const matches = (): boolean => {
+      nowMs += 0.25;
       if (inTurn === 0) {
         setImmediate(() => {
           inTurn = 0;
@@ -44,7 +50,9 @@ describe('The changes feed', () => {
       most = Math.max(most, inTurn);
       return false;
     };
-    expect((await read(database, { filter: { kind: 'matcher', matches } })).rows).toEqual([]);
+    expect(
+      (await read(database, { filter: { kind: 'matcher', matches }, tenant: 'user:anna' })).rows,
+    ).toEqual([]);
     expect(most).toBeGreaterThan(1);
     expect(most).toBeLessThan(100);
   });
@@ -188,5 +196,18 @@ describe('The list of all documents', () => {
       ['doc-00001', false],
       undefined,
     ]);
+  });
+});
+
+describe('a commit', () => {
+  it('wakes the feeds of clients in their time slices, and those of the node at once', async () => {
+    const commits = new CommitSignal();
+    const woken: string[] = [];
+    const client = commits.next(undefined, 'user:anna').then(() => woken.push('client'));
+    const own = commits.next(undefined, undefined).then(() => woken.push('own'));
+    commits.committed();
+    await own;
+    expect(woken).toEqual(['own']);
+    await client;
   });
 });

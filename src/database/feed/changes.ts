@@ -5,7 +5,6 @@
  * document is read. The row is then left out, because the document comes again later, at its new place.
  */
 
-import { setImmediate } from 'node:timers/promises';
 import type { Revision } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors.ts';
@@ -17,7 +16,7 @@ import {
   parsePosition,
   resumeFrom,
 } from '../../replication/position.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { inNextSlice, type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { Entry, KeyRange } from '../../store/store.ts';
@@ -31,8 +30,6 @@ import { joinPlaces, type OtherFeeds } from './other-feeds.ts';
 
 /** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
 const batchBytesMax = 65_536;
-/** A filter may take long for one document. After this many documents, the node serves other requests. */
-const matchedPerTurn = 32;
 /** The number of documents that a filter function gets in one call, because each call goes to another thread. */
 const filteredAtOnce = 100;
 const filteredBytesMax = 262_144;
@@ -49,8 +46,7 @@ export interface ChangesContext extends ReadContext {
   readonly buckets: ReadonlyMap<number, number>;
   /** Absent in a single-leader database, whose replicas count alike. */
   readonly otherFeeds: OtherFeeds | undefined;
-  /** Resolves at the next commit or when the signal aborts. Rejects when the database is deleted. */
-  readonly nextCommit: (signal: AbortSignal | undefined) => Promise<void>;
+  readonly commits: Pick<CommitSignal, 'next'>;
 }
 
 /** The start of a feed for a reader that gives `since`. */
@@ -91,9 +87,7 @@ export async function* changes(
     const isLastLook = patience?.aborted === true;
     yield* reader.catchUp();
     if (reader.finished || isLastLook || query.live !== true || query.descending === true) return;
-    if (context.position().place === reader.place) await context.nextCommit(patience);
-    // One commit may wake thousands of feeds.
-    if (query.tenant !== undefined) await yieldIfDue(query.tenant);
+    if (context.position().place === reader.place) await context.commits.next(patience, query.tenant);
   }
 }
 
@@ -184,13 +178,10 @@ class FeedReader {
     const { filter, tenant } = this.#query;
     let rows: ChangeRow[] = [];
     let bytes = 0;
-    let examined = 0;
     for (const { key, value } of entries) {
       const place = numberOf(key);
       const pause = tenant === undefined ? undefined : yieldIfDue(tenant);
       if (pause !== undefined) await pause;
-      examined += 1;
-      if (filter?.kind === 'matcher' && examined % matchedPerTurn === 0) await setImmediate();
       const record = decodeChange(value);
       const row =
         filter?.kind === 'matcher'
@@ -417,18 +408,25 @@ export class CommitSignal {
   readonly #waiters = new Set<() => void>();
   #ended: Error | undefined;
 
-  /** Resolves at the next commit or when the signal aborts. Rejects once {@link end} was called. */
-  next(signal: AbortSignal | undefined): Promise<void> {
+  /**
+   * Resolves at the next commit or when the signal aborts. Rejects once {@link end} was called.
+   * @param tenant in whose time slice the feed goes on: one commit may wake thousands
+   */
+  next(signal: AbortSignal | undefined, tenant: Tenant | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
-      const done = () => {
-        this.#waiters.delete(done);
-        signal?.removeEventListener('abort', done);
+      const goOn = () => {
+        signal?.removeEventListener('abort', wake);
         if (this.#ended === undefined) resolve();
         else reject(this.#ended);
       };
-      this.#waiters.add(done);
-      signal?.addEventListener('abort', done);
-      if (signal?.aborted === true || this.#ended !== undefined) done();
+      const wake = () => {
+        if (!this.#waiters.delete(wake)) return;
+        if (tenant === undefined) goOn();
+        else inNextSlice(tenant, goOn);
+      };
+      this.#waiters.add(wake);
+      signal?.addEventListener('abort', wake);
+      if (signal?.aborted === true || this.#ended !== undefined) wake();
     });
   }
 

@@ -9,7 +9,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure } from '../../errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { inNextSlice } from '../../runtime/time-slices.ts';
 import { readBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { startFeed } from '../feeds/feed.ts';
@@ -59,12 +59,14 @@ export async function news(exchange: Exchange): Promise<void> {
     await feed.flush();
     // A client that may read nothing gets no lasting connection.
     while (readable.size > 0 && !feed.patience.aborted) {
-      if (changed.size === 0)
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      // One write may wake thousands of these.
-      await yieldIfDue(exchange.tenant);
+      await new Promise<void>((resolve) => {
+        wake = () => {
+          wake = undefined;
+          // One write may wake thousands of these.
+          inNextSlice(exchange.tenant, resolve);
+        };
+        if (changed.size > 0) wake();
+      });
       for (const name of changed) {
         // A client that has lost the database gets one last line, and learns the cause when it reads.
         if (mayRead(exchange, name)) readable.add(name);

@@ -12,7 +12,7 @@
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
 import { timerMsMax } from '../../runtime/system-clock.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { inNextSlice } from '../../runtime/time-slices.ts';
 import { clientGone, type Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
 import { count, type Query } from '../input/query.ts';
@@ -203,14 +203,11 @@ class OpenFeed implements Feed {
 
   /** Thousands of feeds with a quick heartbeat would fill the thread. So each waits for a slice, and only then sets its timer. */
   #beat(): void {
-    const send = (): void => {
+    inNextSlice(this.#exchange.tenant, () => {
       if (this.#heartbeat === undefined) return;
       this.answer.heartbeat(this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n');
       this.#heartbeat.refresh();
-    };
-    const pause = yieldIfDue(this.#exchange.tenant);
-    if (pause === undefined) send();
-    else void pause.then(send);
+    });
   }
 
   #startTimers(): void {
@@ -220,9 +217,11 @@ class OpenFeed implements Feed {
     // of them.
     if (this.kind === 'normal') return;
     const { response, shared } = this.#exchange;
-    shared.feeds.set(response, () => this.#time.abort());
+    // Thousands of feeds may reach their end at the same moment.
+    const endWait = () => inNextSlice(this.#exchange.tenant, () => this.#time.abort());
+    shared.feeds.set(response, endWait);
     this.#exchange.endWithClient();
     if (shared.connections.isLeaving) this.#time.abort();
-    else if (timeoutMs !== undefined) this.#timeout = setTimeout(() => this.#time.abort(), timeoutMs);
+    else if (timeoutMs !== undefined) this.#timeout = setTimeout(endWait, timeoutMs);
   }
 }

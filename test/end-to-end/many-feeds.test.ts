@@ -1,0 +1,47 @@
+/** Thousands of feeds end at the same moment, as when their proxy restarts. */
+
+import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { afterAll, describe, expect, it } from 'vitest';
+import { openHarness, waitUntil } from './harness.ts';
+import { holdMsMax, openMainThreadProbe, probeMissing } from './main-thread.ts';
+import { connectTo, rawRequest } from './raw-http.ts';
+import { ask } from './single-leader-cluster.ts';
+
+const harness = openHarness();
+afterAll(() => harness.close());
+
+const feeds = 1_200;
+
+async function openFeeds(port: number): Promise<Socket[]> {
+  const open = async () => {
+    const socket = await connectTo(port);
+    socket.write(rawRequest('GET', '/db/_changes?feed=continuous&since=now&heartbeat=true', [], ''));
+    await once(socket, 'data');
+    return socket;
+  };
+  const sockets: Socket[] = [];
+  while (sockets.length < feeds) sockets.push(...(await Promise.all(Array.from({ length: 200 }, open))));
+  return sockets;
+}
+
+// skip: the probe reads the processor time of a thread from /proc.
+describe.skipIf(probeMissing)('Feeds whose clients all vanish at once', () => {
+  it.each(['destroy', 'resetAndDestroy'] as const)('leave the main thread free, and end: %s', async (way) => {
+    const probe = await openMainThreadProbe(harness);
+    const node = await harness.startNode({ environment: probe.environment });
+    await ask('PUT', `${node.url}/db`);
+    const openFiles = () => readdirSync(`/proc/${node.pid}/fd`).length;
+    const before = openFiles();
+    const sockets = await openFeeds(node.port);
+    const held = await probe.longestHoldMs([node], async () => {
+      // A node that sleeps meanwhile hears of all clients in one look.
+      process.kill(node.pid, 'SIGSTOP');
+      await Promise.all(sockets.map((socket) => once(socket[way](), 'close')));
+      process.kill(node.pid, 'SIGCONT');
+      await waitUntil('the node has closed the connections', () => openFiles() < before + 10);
+    });
+    expect(held).toBeLessThan(holdMsMax);
+  });
+});
