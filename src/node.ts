@@ -36,11 +36,11 @@ import { NodeGroups } from './log/group/node-groups.ts';
 import { diskOf, nodeIdOf } from './log/group/node-id.ts';
 import { ReplicatedLog } from './log/replicated-log.ts';
 import { ledDatabases } from './multi-leader/ends.ts';
-import { MultiLeader } from './multi-leader/multi-leader.ts';
 import { MovingIn } from './multi-leader/regions/moving-in.ts';
 import { Region } from './multi-leader/regions/region.ts';
 import { createReplications } from './multi-leader/replications.ts';
 import { PeersOfClients } from './multi-leader/roaming-clients.ts';
+import { MultiLeader } from './multi-leader/stream/multi-leader.ts';
 import { Certificates } from './runtime/certificates.ts';
 import { digest128 } from './runtime/digest.ts';
 import { Parts } from './runtime/parts.ts';
@@ -179,7 +179,6 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   });
   const onRefused = (passedOver: object) => log.warn(passedOver, 'a replication passes over a document');
   const replications = parts.add(createReplications({ ...base, nodeName: name, led, wholeness, onRefused }));
-  const { createEnds, scheduler } = replications;
   const links = linkToPeers({ ...base, region, replications, onRefused });
   const departures = new NodeDepartures({
     ...base,
@@ -193,7 +192,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   });
   parts.add(new Filling({ ...base, cluster, region, departures, members, peers: peerNames }));
   const copyAll = async () => [...(await departures.catchUp()), ...(await region.catchUp())];
-  const multiLeader = new MultiLeader({ peers, isInTouch, createEnds, copyAll });
+  const multiLeader = new MultiLeader({ transport, copied: links.copied, peers: peerNames, copyAll });
   const strategies: Strategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
   const roamingClients = new PeersOfClients({ ...base, strategies, peers });
   parts.add(
@@ -246,7 +245,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });
-  const sessions = parts.add(new NodeSessions({ ...base, leaderless, region, peers: peerNames }));
+  const sessions = parts.add(new NodeSessions({ ...base, leaderless, peers: peerNames }));
   const app = createNodeApp(
     settings,
     { ...base, certificates, written },
@@ -271,7 +270,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   parts.add(transport);
   parts.add(userDatabases.upkeep);
   parts.add(links);
-  parts.add(new MovingIn({ ...base, scheduler, moving }));
+  parts.add(new MovingIn({ ...base, scheduler: replications.scheduler, moving }));
   parts.add(drops);
 
   // A node that closes first stores its open pages, while there is a leader. Then it hands over, and answers its last requests.

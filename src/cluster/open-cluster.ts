@@ -84,11 +84,8 @@ export async function openCluster(
   return { catalog, group, close };
 }
 
-/**
- * Nodes of earlier releases elect after ten ticks, and may be in the same cluster. Two ticks are left as a margin, because each
- * side may begin to count within a tick.
- */
-const leaseTicksMax = 10 - 2;
+/** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
+const leaseTicksMax = 8;
 
 function raftOptions({ leaderChoice, readLease }: OpenClusterOptions): RaftOptions {
   const { raft } = groupDefaults;

@@ -71,8 +71,6 @@ export interface ParsedDocument {
   readonly deleted: boolean;
   readonly path: RevisionPath | undefined;
   readonly stamp: Stamp | undefined;
-  /** All parents of a merge, the tree parent first. */
-  readonly parents?: readonly Revision[] | undefined;
   /** Canonical JSON of the object without its underscore members, as UTF-8; `{}` when empty. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentInput[];
@@ -85,8 +83,6 @@ export interface DocumentLimits {
   readonly attachmentNameBytesMax: number;
   /** Whether `_stamp` is accepted. Coordinating clients carry stamps from replica to replica. */
   readonly takesStamps?: boolean | undefined;
-  /** Whether `_parents` is accepted. Nodes send each other the parents of a merge. */
-  readonly takesParents?: boolean | undefined;
 }
 
 /** Members that answers contain and clients send back. They do not change the write. */
@@ -127,7 +123,6 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
   let namedRevision: Revision | undefined;
   let path: RevisionPath | undefined;
   let stamp: Stamp | undefined;
-  let parents: readonly Revision[] | undefined;
   let attachments: readonly AttachmentInput[] = [];
   for (const name of special) {
     const member = value[name];
@@ -137,7 +132,6 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
     else if (name === '_revisions') path = revisionsMember(member);
     else if (name === '_attachments') attachments = parseAttachments(member, limits.attachmentNameBytesMax);
     else if (name === '_stamp' && limits.takesStamps === true) stamp = stampMember(member);
-    else if (name === '_parents' && limits.takesParents === true) parents = parentsMember(member);
     else if (!ignoredMembers.has(name)) {
       throw failure('doc_validation', `Bad special document member: ${name}`);
     }
@@ -145,7 +139,7 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
   // As in CouchDB, `_revisions` counts when it names another revision than `_rev`.
   const revision = path === undefined ? namedRevision : revisionOf(path.start, path.ids[0]!);
   const body = madeBody ?? encoder.encode(canonicalMembers(value, names.filter(isOfBody), limits.depthMax));
-  return { id, revision, deleted, path, stamp, parents, body, attachments };
+  return { id, revision, deleted, path, stamp, body, attachments };
 }
 
 function withoutSpecialMembers(value: JsonObject, depthMax: number, madeBody?: Uint8Array): ParsedDocument {
@@ -210,11 +204,6 @@ function revisionsMember(member: unknown): RevisionPath | undefined {
       throw failure('bad_request', 'Invalid rev format');
   }
   return { start, ids };
-}
-
-function parentsMember(member: unknown): readonly Revision[] {
-  if (!Array.isArray(member)) throw failure('doc_validation', '_parents must be a list of revisions.');
-  return member.map(revisionMember);
 }
 
 function stampMember(member: unknown): Stamp {

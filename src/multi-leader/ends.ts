@@ -1,7 +1,6 @@
 /** Makes the two ends of a replication from its request, and decides where a database of this node takes its writes. */
 
 import type { Databases } from '../database/databases.ts';
-import { instanceOf } from '../database/instance.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { replicationDefault } from '../database/replication-default.ts';
 import type { Digest } from '../document/graph/revision.ts';
@@ -11,7 +10,7 @@ import type { Wholeness } from '../services/wholeness.ts';
 import { isPulled } from '../strategies.ts';
 import type { ReplicationEndpoint } from './endpoint.ts';
 import { HttpEndpoint } from './http-endpoint.ts';
-import { LocalEndpoint, replicationsAuthor } from './local-endpoint.ts';
+import { LocalEndpoint } from './local-endpoint.ts';
 import { type EndSpec, identityOf, type ReplicationRequest } from './replication-request.ts';
 
 export interface EndsContext {
@@ -20,7 +19,7 @@ export interface EndsContext {
   readonly functions: DesignFunctions;
   /** The name of this node among all clusters. It is part of every replication id. */
   readonly localIdentity: string;
-  /** Headers that prove this node to a peer of its cluster, for one request. Only links between nodes get them. */
+  /** Headers that prove this node to its cluster, for one request. Only requests to {@link led} databases get them. */
   readonly peerHeaders: (request: {
     readonly method: string;
     readonly target: string;
@@ -58,12 +57,8 @@ async function admit(
   { source, target }: ReplicationRequest,
   { databases, wholeness }: EndsContext,
 ): Promise<void> {
-  // Links between nodes and moves into a region are the replications that make a node whole.
-  const isFilling =
-    source.kind === 'local'
-      ? 'movesInto' in databases.replication(source.name)
-      : source.identity !== undefined;
-  if (isFilling) return;
+  // A move into a region makes the node whole, so it cannot wait for that.
+  if (source.kind === 'local' && 'movesInto' in databases.replication(source.name)) return;
   if (source.kind === 'local') await wholeness?.admit(source.name, 'read');
   if (target.kind === 'local') await wholeness?.admit(target.name, 'write');
 }
@@ -80,51 +75,19 @@ function createEnd(end: EndSpec, { request, context, isTarget }: EndOptions): Re
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
   const pace = { idleMs, connectionsMax, trust: context.trust };
-  const sharedIdentity = linkedIdentity(request, context.databases);
   if (end.kind === 'local') {
     const { databases, functions, led } = context;
-    // A link runs on the leader of its region, and ends when another node leads.
-    const isLink = request.source.kind === 'remote' && request.source.identity !== undefined;
-    const url = isLink ? undefined : led?.urlOf(end.name);
+    const url = led?.urlOf(end.name);
     if (url !== undefined) {
       const address = { url, headers: {}, prove: context.peerHeaders };
       return new HttpEndpoint({ address, identity, selection, create, ...pace });
     }
     const createDatabase = create ? (led?.create ?? createHere(databases)) : undefined;
-    // A link between nodes brings revisions that were judged on the other node.
-    const author = isLink ? undefined : replicationsAuthor;
-    return new LocalEndpoint({
-      databases,
-      functions,
-      name: end.name,
-      identity,
-      selection,
-      author,
-      sharedIdentity,
-      createDatabase,
-    });
+    return new LocalEndpoint({ databases, functions, name: end.name, identity, selection, createDatabase });
   }
-  return new HttpEndpoint({
-    // A user's own replication uses only the given credentials, even when the URL is that of a peer.
-    address: {
-      url: end.url,
-      headers: end.headers,
-      ...(end.identity === undefined ? {} : { prove: context.peerHeaders }),
-    },
-    identity,
-    selection,
-    create,
-    isPeer: end.identity !== undefined,
-    instance: sharedIdentity && instanceOf(sharedIdentity, context.digest),
-    ...pace,
-  });
-}
-
-/** The identity of the database that a link between nodes copies. Either node may have an earlier or a later one under its name. */
-function linkedIdentity({ source, target }: ReplicationRequest, databases: Databases): string | undefined {
-  if (source.kind !== 'remote' || source.identity === undefined || target.kind !== 'local') return undefined;
-  const replication = databases.replication(target.name);
-  return 'identity' in replication ? replication.identity : undefined;
+  // A replication uses only the given credentials, even when the URL is that of a peer.
+  const address = { url: end.url, headers: end.headers };
+  return new HttpEndpoint({ address, identity, selection, create, ...pace });
 }
 
 function createHere(databases: Databases): (name: string) => Promise<void> {

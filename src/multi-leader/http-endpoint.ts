@@ -1,5 +1,5 @@
 /**
- * A database of another node, or of any CouchDB or PouchDB server, over HTTP. Replies come from another system, so the
+ * A database of any Tercet, CouchDB or PouchDB server, over HTTP. Replies come from another system, so the
  * form of each one is checked. A malformed reply counts as a transient fault, because a proxy or a restart may have
  * caused it.
  */
@@ -31,13 +31,9 @@ import { isObject } from './transfer-document.ts';
 
 export interface HttpEndpointOptions {
   readonly address: RemoteAddress;
-  /** A stable name for the replication id. Default: the URL. Databases of peers have a name of their own. */
+  /** A stable name for the replication id. Default: the URL. */
   readonly identity?: string;
   readonly selection: ChangesSelection;
-  /** Whether the other server is a node of this cluster, where the database is multi-leader too. */
-  readonly isPeer?: boolean;
-  /** The `instance_start_time` that the database must have. Undefined: any database at the address will do. */
-  readonly instance?: string | undefined;
   /** Whether to create the database when it does not exist. */
   readonly create: boolean;
   /** A connection that is silent for this time is closed. Changes feeds send heartbeats three times as often. */
@@ -64,7 +60,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     this.#options = options;
     this.#client = new HttpClient(options.address, options);
     this.#requireSuccess = successCheck(url);
-    this.#fetcher = new HttpFetcher(this.#client, this.#requireSuccess, { isPeer: options.isPeer === true });
+    this.#fetcher = new HttpFetcher(this.#client, this.#requireSuccess);
     this.#pusher = new HttpPusher(this.#client, this.#requireSuccess);
   }
 
@@ -78,13 +74,6 @@ export class HttpEndpoint implements ReplicationEndpoint {
     if (found.status === 404) throw new EndpointFault('fatal', 'db_not_found', `could not open ${url}`);
     this.#requireSuccess(found, 'opening the database');
     if (!isObject(found.body)) throw new EndpointFault('transient', 'bad_reply', `${url} is not a database`);
-    const { instance = found.body.instance_start_time } = this.#options;
-    if (found.body.instance_start_time !== instance)
-      throw new EndpointFault(
-        'fatal',
-        'db_not_found',
-        `${url} is an earlier or a later database with the same name`,
-      );
     // Only pouchdb-server reports the adapter that stores a database.
     const isPouch = found.body.adapter !== undefined || found.body.backend_adapter !== undefined;
     this.#pusher.takesMultipart = !isPouch;
@@ -192,14 +181,8 @@ export class HttpEndpoint implements ReplicationEndpoint {
     return new Map([...first, ...second]);
   }
 
-  async *fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
-    const mustBeSame = this.#options.instance !== undefined;
-    // No request can name the instance. A database that has it before and after a request had it in between, too.
-    if (mustBeSame) await this.open(signal);
-    for await (const chunk of this.#fetcher.fetch(wanted, signal)) {
-      if (mustBeSame) await this.open(signal);
-      yield chunk;
-    }
+  fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
+    return this.#fetcher.fetch(wanted, signal);
   }
 
   writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {

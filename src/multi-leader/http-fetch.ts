@@ -31,19 +31,12 @@ type Wanted = { readonly id: string; readonly rev: string };
 export class HttpFetcher {
   readonly #client: HttpClient;
   readonly #requireSuccess: (reply: JsonReply, doing: string) => void;
-  /** A parameter for peers, which CouchDB's protocol does not have. It asks for a revision's author and all its parents. */
-  readonly #origin: string;
   #revisionsPerChunk = chunkRevisionsFirst;
   #hasBulkGet = true;
 
-  constructor(
-    client: HttpClient,
-    requireSuccess: (reply: JsonReply, doing: string) => void,
-    { isPeer }: { readonly isPeer: boolean },
-  ) {
+  constructor(client: HttpClient, requireSuccess: (reply: JsonReply, doing: string) => void) {
     this.#client = client;
     this.#requireSuccess = requireSuccess;
-    this.#origin = isPeer ? '&origin=true' : '';
   }
 
   async *fetch(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
@@ -77,7 +70,7 @@ export class HttpFetcher {
   async #bulkGet(chunk: readonly Wanted[], signal: AbortSignal): Promise<FetchedChunk | undefined> {
     const reply = await this.#client.json({
       method: 'POST',
-      path: `/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true${this.#origin}`,
+      path: '/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true',
       body: Buffer.from(JSON.stringify({ docs: chunk })),
       signal,
     });
@@ -103,7 +96,7 @@ export class HttpFetcher {
   }
 
   async #openRevisions(id: string, revisions: readonly string[], signal: AbortSignal): Promise<FetchedChunk> {
-    const path = openRevisionsPath(id, revisions) + this.#origin;
+    const path = openRevisionsPath(id, revisions);
     const reply = await this.#client.json({ method: 'GET', path, signal });
     if (reply.status === 404) return nothing;
     const wanted = revisions.map((rev) => ({ id, rev }));

@@ -4,7 +4,6 @@
  */
 
 import type { LinkFigures, ReplicationFigures } from '../services/services.ts';
-import { changesLacking, lagMs } from './core/replicator.ts';
 import { runOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
 import type { CopyProgress } from './core/stream-model.ts';
@@ -16,10 +15,7 @@ export interface ShownNode {
   readonly name: string;
 }
 
-type Listed = Pick<
-  ScheduledJob,
-  'addedAt' | 'id' | 'origin' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'
->;
+type Listed = Pick<ScheduledJob, 'addedAt' | 'id' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'>;
 
 /** One database of the stream from a peer. Clients see it as a replication of its own. */
 export interface StreamedDatabase extends Listed {
@@ -159,7 +155,7 @@ function pidOf(job: Shown): string | null {
 }
 
 /** The metrics of replications. */
-export function replicationFigures(jobs: readonly Shown[], now: number): ReplicationFigures {
+export function replicationFigures(jobs: readonly Shown[]): ReplicationFigures {
   const states = { pending: 0, running: 0, crashing: 0 };
   const links: LinkFigures[] = [];
   for (const scheduled of jobs) {
@@ -167,20 +163,7 @@ export function replicationFigures(jobs: readonly Shown[], now: number): Replica
       const { error, lagMs: lag, pending } = scheduled.progress;
       const database = shownEnd(scheduled.request.target);
       links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lag), error });
-      continue;
-    }
-    const { addedAt, job, lastFault, origin, request } = scheduled;
-    const state = documentStateOf(scheduled);
-    const run = job && runOf(job.state);
-    if (origin.kind !== 'peer') states[state] += 1;
-    else
-      links.push({
-        database: shownEnd(request.target),
-        peer: origin.name,
-        pending: run && changesLacking(run),
-        lagMs: job === undefined ? now - addedAt : lagMs(job.state, now),
-        error: state === 'crashing' ? lastFault?.reason : undefined,
-      });
+    } else states[documentStateOf(scheduled)] += 1;
   }
   // A peer that cannot be asked may have more changes than all others, and must not be left out of a long list.
   const toCopy = ({ pending = Number.MAX_SAFE_INTEGER }: LinkFigures) => pending;

@@ -3,7 +3,6 @@
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { Checkpoint } from './core/checkpoint.ts';
 import { createReplicator, report, step } from './core/replicator.ts';
-import { runOf } from './core/replicator-attempt.ts';
 import type {
   Effect,
   Outcome,
@@ -53,8 +52,6 @@ export interface JobOptions {
   readonly onFault: (fault: Fault) => void;
   /** Called for every revision that is skipped. */
   readonly onRefused: (refusal: Refusal) => void;
-  /** Called with the source's sequence up to which the target has everything, as long as no revision was skipped. */
-  readonly onReached?: (sequence: string) => void;
 }
 
 export interface JobEnd {
@@ -114,12 +111,8 @@ export class ReplicationJob {
   }
 
   #tell(event: ReplicatorEvent): void {
-    const { reached } = this.#state;
     const { state, effects } = step(this.#state, event);
     this.#state = state;
-    if (state.reached !== undefined && state.reached !== reached && passedOverBy(state) === 0) {
-      this.#options.onReached?.(state.reached);
-    }
     for (const effect of effects) this.#perform(effect);
   }
 
@@ -383,11 +376,4 @@ function countRevisions(revisions: ReadonlyMap<string, readonly string[]>): numb
   let count = 0;
   for (const ofOne of revisions.values()) count += ofOne.length;
   return count;
-}
-
-/** The number of revisions that were skipped in this session and in the earlier ones that it continues. */
-export function passedOverBy(state: ReplicatorState): number {
-  const earlier = runOf(state)?.olderHistory ?? [];
-  const { documentWriteFailures } = state.statistics;
-  return earlier.reduce((sum, entry) => sum + entry.doc_write_failures, documentWriteFailures);
 }

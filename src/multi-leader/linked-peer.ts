@@ -16,7 +16,8 @@ export function linkNameOf({ name, region }: LinkedPeer): string {
 }
 
 /**
- * The replication that copies a peer's whole database over HTTP. Its ids also name the copy of that database in a stream.
+ * The copy of a peer's database in the form of a replication, which never runs. Lists for people show it, and its id names the
+ * stored checkpoint of the stream.
  * @param into the region for which this node pulls. Its next leader goes on from the same checkpoints
  */
 export function pullFrom(peer: LinkedPeer, database: string, into?: string): ReplicationRequest {
@@ -36,8 +37,6 @@ export function pullFrom(peer: LinkedPeer, database: string, into?: string): Rep
     // V8 is slow to add members to a literal that begins with a spread, and a stream calls this for each checkpoint.
     ...replicationDefaults,
     continuous: true,
-    // Each page of changes costs a round trip, which may be long between regions.
-    batchRows: 4_000,
   };
 }
 
@@ -53,6 +52,4 @@ export interface PulledDatabase {
   readonly pending: number | undefined;
   /** Why copying does not continue; undefined when it does. */
   readonly error: string | undefined;
-  /** The number of revisions up to `through` that could not be copied. */
-  readonly passedOver: number;
 }

@@ -30,7 +30,6 @@ beforeEach(async () => {
   endpoint = new LocalEndpoint({
     databases,
     functions: noFunctions,
-    author: undefined,
     name: 'target',
     identity: '',
     selection: {},
@@ -129,7 +128,6 @@ test('a document whose attachment the source has lost fails alone', async () => 
   const from = new LocalEndpoint({
     databases,
     functions: noFunctions,
-    author: undefined,
     name: 'source',
     identity: '',
     selection: {},

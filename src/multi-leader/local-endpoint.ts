@@ -12,6 +12,7 @@ import type {
   DocumentRevision,
   ReplicatedRevision,
 } from '../database/model.ts';
+import type { DifferenceOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
 import { readJsonText } from '../document/json/json-text.ts';
@@ -52,7 +53,7 @@ const readTogetherBytes = 8_000_000;
 const contentBytesMin = 500_000;
 
 /** Replications act as an admin, because only admins can set them up. */
-export const replicationsAuthor: Author = { name: undefined, roles: ['_admin'], isAdmin: true };
+const replicationsAuthor: Author = { name: undefined, roles: ['_admin'], isAdmin: true };
 
 export interface LocalEndpointOptions {
   readonly databases: Databases;
@@ -60,13 +61,6 @@ export interface LocalEndpointOptions {
   readonly identity: string;
   readonly selection: ChangesSelection;
   readonly functions: DesignFunctions;
-  /**
-   * The author that functions see when they decide on writes. Undefined for a link from another node, where they have
-   * decided already.
-   */
-  readonly author: Author | undefined;
-  /** The identity that the database must have. Undefined: any database with the name will do. */
-  readonly sharedIdentity?: string | undefined;
   /** Creates the database when it is missing. Undefined: it must exist. */
   readonly createDatabase: ((name: string) => Promise<void>) | undefined;
 }
@@ -150,8 +144,7 @@ export class LocalEndpoint implements ReplicationEndpoint {
   }
 
   async missingRevisions(named: WantedRevisions): Promise<WantedRevisions> {
-    const difference = this.#database().revisionsDifference(named, { waysBack: true });
-    return new Map([...difference].map(([id, one]) => [id, one.missing]));
+    return missingHere(this.#database(), named, { waysBack: true });
   }
 
   async *fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
@@ -175,7 +168,7 @@ export class LocalEndpoint implements ReplicationEndpoint {
   }
 
   async writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {
-    return writeDocuments(this.#database(), documents, { author: this.#options.author, signal });
+    return writeDocuments(this.#database(), documents, { author: replicationsAuthor, signal });
   }
 
   async ensureFullCommit(): Promise<void> {
@@ -187,12 +180,20 @@ export class LocalEndpoint implements ReplicationEndpoint {
   }
 
   #database(): Database {
-    const { databases, name, sharedIdentity } = this.#options;
-    const isHere =
-      sharedIdentity === undefined ? databases.has(name) : databases.nameOf(sharedIdentity) === name;
-    if (!isHere) throw new EndpointFault('fatal', 'db_not_found', `could not open ${name}`);
+    const { databases, name } = this.#options;
+    if (!databases.has(name)) throw new EndpointFault('fatal', 'db_not_found', `could not open ${name}`);
     return databases.get(name);
   }
+}
+
+/** The revisions that a replica does not have. */
+export function missingHere(
+  database: Database,
+  wanted: WantedRevisions,
+  options?: DifferenceOptions,
+): WantedRevisions {
+  const differences = database.revisionsDifference(wanted, options);
+  return new Map([...differences].map(([id, { missing }]) => [id, missing]));
 }
 
 async function unlessThere(creation: Promise<void>): Promise<void> {
@@ -269,6 +270,7 @@ function toTransfer(source: Database, document: DocumentRevision): TransferDocum
 }
 
 interface Insertion {
+  /** The author that functions see. Undefined for copies from another node, where functions have decided already. */
   readonly author: Author | undefined;
   readonly tally: WriteTally;
   readonly signal: AbortSignal;

@@ -1,9 +1,8 @@
-/** All replications of a node behind one interface: requests, documents, links to peers, and their forms for clients. */
+/** All replications of a node behind one interface: requests, documents, and their forms for clients. */
 
 import { failure } from '../errors.ts';
 import type { ActiveTask, Principal, Replications } from '../services/services.ts';
 import type { Refusal } from './endpoint.ts';
-import { createEnds, type Ends } from './ends.ts';
 import type { JobEnd } from './job.ts';
 import { jobView, replicationFigures, type StreamedDatabase, shownEnd, taskView } from './job-views.ts';
 import { parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
@@ -16,7 +15,7 @@ export interface ReplicationsOptions
   /** This node's name. */
   readonly nodeName: string;
   readonly clusterUuid: string;
-  /** The number of jobs that run at once, not counting links between nodes. Default 500. */
+  /** The number of jobs that run at once. Default 500. */
   readonly jobsMax?: number;
   /** The time that a continuous job may run while others wait. Default one minute. */
   readonly turnMs?: number;
@@ -30,8 +29,6 @@ export interface NodeReplications extends Replications {
   readonly scheduler: Scheduler;
   /** Shows the databases of the streams between leaders beside the jobs of the scheduler. */
   showStreams(streamed: Streamed): void;
-  /** Makes the ends of a replication for other code to drive. @throws TercetError */
-  readonly createEnds: (request: ReplicationRequest) => Ends;
   /** Stops all replications. They resume from their checkpoints at the next start. */
   close(): Promise<void>;
 }
@@ -61,7 +58,6 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
     showStreams: (list) => {
       streamed = list;
     },
-    createEnds: (request) => createEnds(request, { ...options, localIdentity }),
     replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
     jobs: () => shown().map((job) => jobView(job, node)),
     documents: () => documents.views(),
@@ -69,7 +65,7 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
       shown()
         .map((job): ActiveTask | undefined => taskView(job, node))
         .filter((task) => task !== undefined),
-    figures: () => replicationFigures(shown(), clock.now()),
+    figures: () => replicationFigures(shown()),
     close: async () => {
       await documents.close();
       await scheduler.close();

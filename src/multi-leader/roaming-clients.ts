@@ -26,7 +26,7 @@ import type { Strategies } from '../services/strategy.ts';
 import { isLogged } from '../strategies.ts';
 import type { WantedRevisions } from './endpoint.ts';
 import type { LinkedPeer } from './linked-peer.ts';
-import { missingHere } from './multi-leader.ts';
+import { missingHere } from './local-endpoint.ts';
 
 /** Longer than any healthy node of a region needs, and short enough for a client that waits. */
 const answerMsMax = 500;
@@ -116,7 +116,7 @@ export class PeersOfClients implements RoamingClients {
     return peers().filter(({ name }) => transport.linkState(name).kind === 'up');
   }
 
-  /** Undefined when the peer does not answer in time, or has a version without such frames. */
+  /** Undefined when the peer does not answer in time. */
   async #askOne(peer: string, message: Message): Promise<Message | undefined> {
     const { transport } = this.#options;
     try {

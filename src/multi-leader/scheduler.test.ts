@@ -120,13 +120,6 @@ describe('more jobs than may run', () => {
     add('a', 'd');
     expect(looks).toBeLessThan(10);
   });
-
-  test('links between nodes wait for nobody', () => {
-    add('a', 'b');
-    add('a', 'c');
-    const link = scheduler.add(request('a', 'd'), { kind: 'peer', name: 'n2' }, () => undefined);
-    expect(link.state).toBe('running');
-  });
 });
 
 describe('a job that ends', () => {
@@ -176,33 +169,6 @@ test('a target that was made again is filled although its source is quiet', asyn
   checkTarget?.();
   await until(() => databases.get('b').documentCount() === 1);
 });
-
-test.each([0, 1])(
-  'a copy of a peer that ever passed over %i documents says how far its reader is there',
-  async (failures) => {
-    await write(databases.get('a'), 'one', {});
-    const asked = { ...request('a', 'b'), checkpointIntervalMs: 10 };
-    const { id } = scheduler.add(asked, { kind: 'request' }, () => undefined);
-    const checkpoints = async (name: string) => {
-      for await (const documents of databases.get(name).localDocuments({})) return documents;
-      return [];
-    };
-    while ((await checkpoints('a')).length === 0) await new Promise((resolve) => setTimeout(resolve, 5));
-    await scheduler.remove(id);
-    for (const name of ['a', 'b']) {
-      for (const { body, id, revision } of await checkpoints(name)) {
-        const text = Buffer.from(body).toString();
-        const told = text.replaceAll('"doc_write_failures":0', `"doc_write_failures":${failures}`);
-        await databases.get(name).writeLocal(id, revision, Buffer.from(told));
-      }
-    }
-    scheduler.add(asked, { kind: 'peer', name: 'n2' }, () => undefined);
-    await write(databases.get('a'), 'two', {});
-    await until(() => databases.get('b').documentCount() === 2);
-    await scheduler.close();
-    expect(databases.get('b').currentSequence().includes('~')).toBe(failures === 0);
-  },
-);
 
 test('every attempt asks anew where a database of this node is written', async () => {
   let isElsewhere = true;

@@ -2,11 +2,9 @@
  * Runs the replications of a node: as many at once as allowed, in turns when there are more, and again after a crash.
  *
  * After a transient fault, a job waits and continues by itself (the core does that). The scheduler handles faults that
- * end a job: a one-shot replication is over; a continuous one, or one that keeps two nodes equal, is started again
- * later.
+ * end a job: a one-shot replication is over, and a continuous one is started again later.
  */
 
-import { TercetError } from '../errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { checkpointIdOf } from './checkpoint-id.ts';
 import type { Fault, Refusal } from './endpoint.ts';
@@ -15,11 +13,7 @@ import { type JobEnd, ReplicationJob } from './job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 /** The origin of a replication. */
-export type JobOrigin =
-  | { readonly kind: 'request' }
-  | { readonly kind: 'document'; readonly id: string }
-  /** A link that keeps this node equal to a peer. Links run all the time and take no turns. */
-  | { readonly kind: 'peer'; readonly name: string };
+export type JobOrigin = { readonly kind: 'request' } | { readonly kind: 'document'; readonly id: string };
 
 export interface JobEvent {
   readonly kind: 'added' | 'started' | 'stopped' | 'crashed';
@@ -61,7 +55,7 @@ export interface SchedulerOptions extends EndsContext {
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
   readonly onRefused: (job: ScheduledJob, refusal: Refusal) => void;
-  /** The number of jobs that run at once, not counting links between nodes. */
+  /** The number of jobs that run at once. */
   readonly jobsMax: number;
   /** The time that a continuous job may run while others wait. */
   readonly turnMs: number;
@@ -75,7 +69,6 @@ const refusalsToldMax = 100;
 const turnsMax = 20;
 
 const backOffOf = {
-  peer: { firstMs: 500, maxMs: 5_000 },
   document: { firstMs: 1_000, maxMs: 300_000 },
   request: { firstMs: 250, maxMs: 300_000 },
 } as const;
@@ -178,9 +171,8 @@ export class Scheduler {
     if (this.#closed) return;
     let room = this.#room();
     for (const job of this.#jobs.values()) {
-      const needsRoom = job.origin.kind !== 'peer';
-      if (job.state !== 'pending' || (needsRoom && room <= 0)) continue;
-      if (needsRoom) room -= 1;
+      if (job.state !== 'pending' || room <= 0) continue;
+      room -= 1;
       this.#start(job);
     }
     const someWait = [...this.#jobs.values()].some((job) => job.state === 'pending');
@@ -191,9 +183,7 @@ export class Scheduler {
 
   /** The number of further jobs that may run. */
   #room(): number {
-    const running = [...this.#jobs.values()].filter(
-      (job) => job.state === 'running' && job.origin.kind !== 'peer',
-    );
+    const running = [...this.#jobs.values()].filter((job) => job.state === 'running');
     return this.#options.jobsMax - running.length;
   }
 
@@ -203,7 +193,7 @@ export class Scheduler {
     const all = [...this.#jobs.values()];
     const waiting = all.filter((job) => job.state === 'pending').length;
     const yielding = all
-      .filter((job) => job.state === 'running' && job.request.continuous && job.origin.kind !== 'peer')
+      .filter((job) => job.state === 'running' && job.request.continuous)
       .sort((one, other) => one.startedAt - other.startedAt)
       .slice(0, Math.min(waiting, turnsMax));
     for (const job of yielding) {
@@ -245,7 +235,6 @@ export class Scheduler {
       onRefused: (refusal) => {
         if (noteRefusal(job, refusal)) this.#options.onRefused(job, refusal);
       },
-      ...(origin.kind === 'peer' && { onReached: (sequence) => this.#caughtUp(request, sequence) }),
     });
     job.job = running;
     job.state = 'running';
@@ -253,19 +242,6 @@ export class Scheduler {
     this.#note(job, 'started');
     running.ended.then((end) => this.#ended(job, end)).catch(onDefect);
     running.start();
-  }
-
-  /** The link copies the peer's whole database, so a client that has read the copy can continue in the peer's feed. */
-  #caughtUp({ target }: ReplicationRequest, sequence: string): void {
-    const { databases, onDefect } = this.#options;
-    if (target.kind !== 'local' || !databases.has(target.name)) return;
-    databases
-      .get(target.name)
-      .hasCaughtUpWith(sequence)
-      .catch((error: unknown) => {
-        // The database was deleted in the meantime.
-        if (!(error instanceof TercetError)) onDefect(error);
-      });
   }
 
   #ended(job: MutableJob, end: JobEnd): void {
@@ -277,7 +253,7 @@ export class Scheduler {
     if (end.outcome.kind === 'stopped') {
       job.state = 'pending';
       this.#note(job, 'stopped');
-    } else if (end.outcome.kind === 'failed' && (job.request.continuous || job.origin.kind === 'peer')) {
+    } else if (end.outcome.kind === 'failed' && job.request.continuous) {
       this.#retryLater(job, end.report !== undefined);
     } else {
       this.#jobs.delete(job.id);

@@ -21,7 +21,6 @@ const documentLimits = {
   documentIdBytesMax: limits.documentIdBytesMax,
   attachmentNameBytesMax: limits.attachmentNameBytesMax,
   takesStamps: true,
-  takesParents: true,
 };
 
 /** The number of characters that messages show of another system's name. */
@@ -64,7 +63,6 @@ function readTransferDocument(value: unknown, openAttachment: OpenAttachment): T
     deleted: parsed.deleted,
     body: parsed.body,
     stamp: parsed.stamp,
-    parents: parsed.parents,
     attachments: readStubs(value, id, revision, openAttachment),
   };
 }

@@ -5,8 +5,6 @@ import type { DocumentEdit } from '../database/model.ts';
 import type { Mark } from '../replication/session-marks.ts';
 
 export interface Sessions {
-  /** False while a node of this region runs a release that reads only positions in the region's log. */
-  readonly doesRegionReadMarks: boolean;
   /** A number that is greater than every earlier one. */
   readonly stamp: () => number;
   /**

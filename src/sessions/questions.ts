@@ -48,7 +48,7 @@ export class Questions {
     this.#answer<'sessionLeaves'>(messages.sessionLeaves, [], leavesOf);
   }
 
-  /** Undefined: the peer does not answer in time, or its release does not know the question. */
+  /** Undefined: the peer does not answer in time. */
   async ask<Name extends keyof Asked>(
     peer: string,
     message: Name,

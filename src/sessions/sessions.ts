@@ -24,7 +24,6 @@ const idsAskedMax = 500;
 type SessionsContext = QuestionsContext &
   SessionRoundsContext & {
     readonly peers: () => readonly string[];
-    readonly region: { readonly readsMarks: boolean };
   };
 
 /** The peers that were asked about one mark. A peer has at most one open question, and a silent one delays no other. */
@@ -49,10 +48,6 @@ export class NodeSessions implements Sessions {
   close(): void {
     this.#isClosed = true;
     this.#rounds.close();
-  }
-
-  get doesRegionReadMarks(): boolean {
-    return this.#context.region.readsMarks;
   }
 
   readonly stamp = (): number => {

@@ -4,7 +4,6 @@ import type { Addresses } from '../cluster/addresses.ts';
 import type { Databases } from '../database/databases.ts';
 import { CopiedDatabases } from '../multi-leader/copied-databases.ts';
 import { PeerLinks, type PeerLinksContext } from '../multi-leader/links/peer-links.ts';
-import { SecondLooks } from '../multi-leader/links/second-look.ts';
 import type { Region } from '../multi-leader/regions/region.ts';
 import type { NodeReplications } from '../multi-leader/replications.ts';
 import { StreamSource, type StreamSourceContext } from '../multi-leader/stream/source.ts';
@@ -25,12 +24,12 @@ export function linkToPeers(context: LinksContext) {
   const copied = new CopiedDatabases(databases);
   const source = new StreamSource({ ...context, copied, isCurrent: () => region.isCurrent });
   const links = new PeerLinks({ ...context, copied, scheduler, others: () => region.others() });
-  const secondLooks = new SecondLooks(scheduler, (name, database) => links.passingOver(name, database));
   replications.showStreams(() => links.streamed());
   const follow = () => links.follow(region.sources());
   return {
+    copied,
     copiedFrom: (peer: string) => links.pulledFrom(region.sourceOf(peer)),
-    lookAgain: (peer: string, database: string) => secondLooks.look(region.sourceOf(peer), database),
+    lookAgain: (peer: string, database: string) => links.lookAgain(region.sourceOf(peer), database),
     start: () => {
       follow();
       addresses.onChange(follow);

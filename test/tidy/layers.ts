@@ -259,6 +259,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'runtime',
     'store',
     'database',
+    'services',
     'peers',
     'cluster',
     'multi-leader/core',
@@ -279,7 +280,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'device/sync',
   ],
   device: ['client', 'device/core', 'device/ports', 'device/storage', 'device/sync', 'device/database'],
-  'multi-leader/links': ['database', 'multi-leader/core', 'multi-leader', 'multi-leader/stream'],
+  'multi-leader/links': ['database', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
   overview: ['overview/core', 'runtime', 'store', 'services', 'peers'],
   traces: [

@@ -4,7 +4,7 @@ import type { Databases } from '../../database/databases.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { isObject, objectIn } from '../../peers/peer-json.ts';
-import { isOfEarlierRelease, PeerRequestError } from '../../peers/peer-link.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { awaitedSource, isFilling, type RegionPlace, type Source } from '../../replication/wholeness.ts';
 import type { ClusterMember, LeaderServices } from '../../services/services.ts';
@@ -152,7 +152,7 @@ export class FillSources {
       return { isWhole: isWhole === true, regions: isObject(regions) ? regions : {} };
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      return isOfEarlierRelease(error) ? { isWhole: true, regions: {} } : undefined;
+      return undefined;
     }
   }
 }

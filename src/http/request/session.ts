@@ -47,8 +47,7 @@ export function inSession(exchange: Exchange, step: SessionStep): Settled | Prom
   const identity = 'identity' in replication ? replication.identity.slice(0, 8) : '0';
   const { marks } = sentMarks(exchange, step.access, identity);
   const withPosition = (terms: Settled, progress: Progress): Settled => {
-    if (terms === 'answered' || (replication.region !== undefined && !sessions.doesRegionReadMarks))
-      return terms;
+    if (terms === 'answered') return terms;
     // A position counts the writes of the database, so strangers get none.
     if (!hasDatabaseLevel(exchange, database, 'document')) return terms;
     const position = () => {

@@ -21,7 +21,7 @@ export interface RegionStanding {
   /** The names of the group's members. */
   readonly members: readonly string[];
   readonly leader: string | undefined;
-  /** See topology.ts. Undefined: the node's release knows no topologies. */
+  /** See topology.ts. */
   readonly topology?: string | undefined;
   /** Whether this node could copy from every other region: these answer and have leaders, and its disk takes data. */
   readonly passesOn?: boolean;

@@ -138,8 +138,6 @@ export interface Batch {
   readonly through: string;
   readonly rows: number;
   readonly station: Station;
-  /** When it was read, if the source had nothing after it then. */
-  readonly endSeenAt: number | undefined;
 }
 
 /** One attempt that has begun to read changes. Sequences are the source's. */
@@ -175,8 +173,6 @@ export interface ReplicatorState {
   readonly statistics: Statistics;
   /** The end of the finished prefix of the latest run. Without checkpoints, the next attempt continues there. */
   readonly reached: string | undefined;
-  /** When the target last had everything that the source had, or the start of the session. */
-  readonly wholeAt: number;
   readonly phase:
     | { readonly kind: 'idle' }
     | { readonly kind: 'reading_checkpoints'; readonly since: number }

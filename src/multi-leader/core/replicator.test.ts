@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { changesLacking, checkInvariants, createReplicator, lagMs, report, step } from './replicator.ts';
-import { runOf } from './replicator-attempt.ts';
+import { checkInvariants, createReplicator, report, step } from './replicator.ts';
 import type { Effect, ReplicatorEvent, ReplicatorOptions, ReplicatorState } from './replicator-model.ts';
 
 const options: ReplicatorOptions = {
@@ -260,59 +259,6 @@ describe('invariants', () => {
     expect(() =>
       checkInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } }),
     ).toThrow(message);
-  });
-});
-
-describe('the lag', () => {
-  const lagAt = ({ state }: Harness, now: number) => lagMs(state, now);
-
-  test('counts from the moment at which the target last had everything', () => {
-    const harness = new Harness({ continuous: true });
-    harness.begin();
-    expect(lagAt(harness, 50)).toBe(50);
-    harness.now = 100;
-    harness.read(1, '10', 0);
-    harness.compare(1, 0);
-    expect(lagAt(harness, 5_000)).toBe(0);
-    harness.now = 6_000;
-    harness.read(2, '20', 0);
-    expect(lagAt(harness, 6_200)).toBe(200);
-    harness.now = 6_300;
-    harness.compare(2, 0);
-    expect(lagAt(harness, 7_000)).toBe(0);
-    harness.now = 8_000;
-    harness.fail();
-    expect(lagAt(harness, 9_000)).toBe(1_000);
-  });
-
-  test('counts in changes, too: those that were not read, and those on their way', () => {
-    const harness = new Harness({ continuous: true });
-    harness.begin();
-    const lacking = () => changesLacking(runOf(harness.state)!);
-    expect(lacking()).toBeUndefined();
-    harness.read(1, '10', 15);
-    expect(lacking()).toBe(25);
-    harness.read(2, '20', 0);
-    expect(lacking()).toBe(20);
-    harness.compare(1, 0);
-    harness.compare(2, 0);
-    expect(lacking()).toBe(0);
-  });
-
-  test('stays small while changes come all the time, as long as each batch reaches the end of the feed', () => {
-    const harness = new Harness({ continuous: true });
-    harness.begin();
-    for (let batch = 1; batch < 10; batch += 1) {
-      harness.now += 100;
-      harness.read(batch, `${batch}0`, 0);
-      if (batch > 1) harness.compare(batch - 1, 0);
-      expect(lagAt(harness, harness.now)).toBe(100);
-    }
-    harness.now += 100;
-    harness.read(10, '100', 500);
-    harness.compare(9, 0);
-    harness.compare(10, 0);
-    expect(lagAt(harness, harness.now + 1_000)).toBe(1_100);
   });
 });
 

@@ -67,7 +67,6 @@ export function createReplicator(
     ordinal: 0,
     statistics: noStatistics,
     reached: undefined,
-    wholeAt: now,
     phase: { kind: 'idle' },
   };
 }
@@ -80,8 +79,7 @@ export function step(
   if (state.phase.kind === 'ended') return { state, effects: [] }; // Invariant 6.
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] }; // Invariant 5.
   const effects: Effect[] = [];
-  const told = lagMs(state, event.now) === 0 ? { ...state, wholeAt: event.now } : state;
-  const recorded = record(told, event, effects);
+  const recorded = record(state, event, effects);
   const next = recorded.phase.kind === 'running' ? evaluate(recorded, event.now, effects) : recorded;
   checkInvariants(next);
   return { state: next, effects };
@@ -202,7 +200,6 @@ function recordChanges(
     through: event.lastSequence,
     rows: event.rows,
     station: event.rows === 0 ? 'finished' : 'read',
-    endSeenAt: atEnd ? event.now : undefined,
   };
   // A source that gets changes faster than they are read has no end. So a one-shot run also ends at a goal.
   const enough = !options.continuous && event.goalReached;
@@ -220,8 +217,7 @@ function recordChanges(
 /** Decides from the state alone which work should be under way now. */
 function evaluate(state: ReplicatorState, now: number, effects: Effect[]): ReplicatorState {
   assert(state.phase.kind === 'running', 'only a running attempt is evaluated');
-  const finished = finishedPrefix(state.phase.run);
-  let run = withoutPrefix(state.phase.run, finished);
+  let run = withoutFinishedPrefix(state.phase.run);
   run = startStation(state, run, effects, 'read', 'comparing');
   run = startStation(state, run, effects, 'compared', 'fetching');
   run = startStation(state, run, effects, 'fetched', 'writing');
@@ -229,7 +225,6 @@ function evaluate(state: ReplicatorState, now: number, effects: Effect[]): Repli
   let next: ReplicatorState = {
     ...withRun(state, run),
     reached: run.finishedThrough,
-    wholeAt: finished.findLast(({ endSeenAt }) => endSeenAt !== undefined)?.endSeenAt ?? state.wholeAt,
     // Being up to date counts as a success. Otherwise a quiet feed whose connection breaks once a day would add up failures.
     failures: isDrained(run) ? 0 : state.failures,
   };
@@ -237,12 +232,9 @@ function evaluate(state: ReplicatorState, now: number, effects: Effect[]): Repli
   return endWhenDone(next, effects);
 }
 
-function finishedPrefix({ batches }: Run): readonly Batch[] {
-  const unfinished = batches.findIndex((batch) => batch.station !== 'finished');
-  return unfinished === -1 ? batches : batches.slice(0, unfinished);
-}
-
-function withoutPrefix(run: Run, finished: readonly Batch[]): Run {
+function withoutFinishedPrefix(run: Run): Run {
+  const unfinished = run.batches.findIndex((batch) => batch.station !== 'finished');
+  const finished = unfinished === -1 ? run.batches : run.batches.slice(0, unfinished);
   const last = finished.at(-1);
   if (last === undefined) return run;
   return { ...run, batches: run.batches.slice(finished.length), finishedThrough: last.through };
@@ -309,19 +301,6 @@ function save(state: ReplicatorState, run: Run, now: number, effects: Effect[]):
 
 function isDrained(run: Run): boolean {
   return run.feed === 'caught_up' && run.batches.length === 0;
-}
-
-/**
- * How long ago the target had everything that the source had, in milliseconds; 0: it has everything. If it never had since the
- * session began, the time counts from there.
- */
-export function lagMs({ phase, wholeAt }: ReplicatorState, now: number): number {
-  return phase.kind === 'running' && isDrained(phase.run) ? 0 : Math.max(0, now - wholeAt);
-}
-
-/** The number of changes that the source had and that are not safe in the target yet; undefined: the source does not say. */
-export function changesLacking({ batches, pending }: Run): number | undefined {
-  return pending === undefined ? undefined : batches.reduce((sum, { rows }) => sum + rows, pending);
 }
 
 function endWhenDone(state: ReplicatorState, effects: Effect[]): ReplicatorState {

@@ -22,7 +22,7 @@ const unclearMsMax = 10_000;
 /** What is known of another region. */
 export interface RegionInTouch {
   readonly name: string;
-  /** What it was told; undefined: its release knows no topologies. */
+  /** What it was told; undefined: its nodes do not answer, or were told different ones. */
   readonly topology: string | undefined;
   /** Whether changes pass through it: it gives them here, and says that it gets those of all other regions. */
   readonly passesOn: boolean;

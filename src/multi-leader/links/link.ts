@@ -1,32 +1,34 @@
-/** The link to one peer: a stream, or replications over HTTP for as long as the peer says that it knows no streams. */
+/** The link to one peer: its stream, and the progress of that stream for people and for the removal of a node. */
 
 import type { Database } from '../../database/database.ts';
 import type { Refusal } from '../endpoint.ts';
 import { type StreamedDatabase, shownEnd } from '../job-views.ts';
-import { linkNameOf, type PulledDatabase, pullFrom } from '../linked-peer.ts';
+import { type LinkedPeer, linkNameOf, type PulledDatabase, pullFrom } from '../linked-peer.ts';
 import type { ReplicationRequest } from '../replication-request.ts';
 import type { ReplicationsOptions } from '../replications.ts';
 import { noteRefusal, type Refusals, type Scheduler } from '../scheduler.ts';
 import { Stream, type StreamContext } from '../stream/stream.ts';
-import { HttpLinks, type HttpLinksContext } from './http-links.ts';
+import { SecondLooks } from './second-look.ts';
 
 /** Lists for people show so many databases of a link that lack nothing. */
 const completeShownMax = 100;
 
 export interface LinkContext
-  extends HttpLinksContext,
-    Pick<StreamContext, 'clock' | 'heardElsewhere' | 'transport'>,
+  extends Pick<StreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
     Pick<ReplicationsOptions, 'onRefused'> {
-  readonly scheduler: Pick<Scheduler, 'add' | 'jobIdOf' | 'remove' | 'replicationIdOf'>;
+  readonly peer: LinkedPeer;
+  /** The region whose leader this node is; undefined: this node copies for itself. */
+  readonly into: string | undefined;
+  readonly scheduler: Pick<Scheduler, 'jobIdOf' | 'replicationIdOf'>;
 }
 
 export class Link {
   readonly name: string;
+  readonly secondLooks: SecondLooks;
   readonly #context: LinkContext;
   readonly #startedAt: number;
   readonly #stream: Stream;
   readonly #refusals = new WeakMap<Database, Refusals>();
-  #overHttp: HttpLinks | undefined;
 
   constructor(context: LinkContext) {
     this.name = linkNameOf(context.peer);
@@ -35,28 +37,23 @@ export class Link {
     this.#stream = new Stream({
       ...context,
       peer: context.peer.name,
-      checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.requestFor(name)),
-      onRelease: (knowsStreams) => {
-        if (knowsStreams) this.#overHttp?.close();
-        this.#overHttp = knowsStreams ? undefined : (this.#overHttp ?? new HttpLinks(context));
-      },
+      checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.#requestFor(name)),
       onRefused: (replica, refusal) => this.#refused(replica, refusal),
     });
+    this.secondLooks = new SecondLooks(this.#stream, context);
   }
 
-  requestFor(database: string): ReplicationRequest {
+  #requestFor(database: string): ReplicationRequest {
     return pullFrom(this.#context.peer, database, this.#context.into);
   }
 
   pulled(identity: string, database: string): PulledDatabase {
-    if (this.#overHttp !== undefined) return { database, ...this.#overHttp.pulled(identity) };
-    const { error, pending, tally, through } = this.#stream.progress(identity);
-    return { database, through, pending, error, passedOver: tally.passedOver };
+    const { error, pending, through } = this.#stream.progress(identity);
+    return { database, through, pending, error };
   }
 
-  /** All databases of the stream that lack something, and the first of the others. The scheduler shows links over HTTP. */
+  /** All databases of the stream that lack something, and the first of the others. */
   streamed(): readonly StreamedDatabase[] {
-    if (this.#overHttp !== undefined) return [];
     const lacking: StreamedDatabase[] = [];
     const complete: StreamedDatabase[] = [];
     for (const [identity, replica] of this.#context.copied.replicas) {
@@ -68,12 +65,11 @@ export class Link {
 
   close(): void {
     this.#stream.close();
-    this.#overHttp?.close();
   }
 
   #shown(identity: string, replica: Database): StreamedDatabase {
     const { clock, scheduler } = this.#context;
-    const request = this.requestFor(replica.name);
+    const request = this.#requestFor(replica.name);
     const progress = this.#stream.progress(identity);
     return {
       // The id costs a digest, and metrics do not need it.
@@ -93,7 +89,7 @@ export class Link {
   #refused(replica: Database, refusal: Refusal): void {
     const noted = this.#refusals.get(replica) ?? { refusals: [], refusalsTold: 0 };
     this.#refusals.set(replica, noted);
-    const source = shownEnd(this.requestFor(replica.name).source);
+    const source = shownEnd(this.#requestFor(replica.name).source);
     if (noteRefusal(noted, refusal)) this.#context.onRefused({ source, target: replica.name, ...refusal });
   }
 }

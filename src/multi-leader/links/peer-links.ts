@@ -9,7 +9,7 @@
 import type { StreamedDatabase } from '../job-views.ts';
 import type { LinkedPeer, PulledDatabase } from '../linked-peer.ts';
 import { Link, type LinkContext } from './link.ts';
-import type { PassingLink } from './second-look.ts';
+import type { Shortage } from './second-look.ts';
 
 export interface PeerLinksContext extends Omit<LinkContext, 'heardElsewhere' | 'into' | 'peer'> {
   readonly self: string;
@@ -60,15 +60,10 @@ export class PeerLinks {
     );
   }
 
-  /** Undefined when no link with this name has passed over a revision of the database. */
-  passingOver(name: string, database: string): PassingLink | undefined {
-    const identity = this.#context.copied.identityOf(database);
-    if (identity === undefined) return undefined;
-    for (const link of this.#named(name)) {
-      const { passedOver } = link.pulled(identity, database);
-      if (passedOver > 0) return { passedOver, request: link.requestFor(database) };
-    }
-    return undefined;
+  /** See second-look.ts. Undefined: no link with this name lacks a revision of the database that it passed over. */
+  lookAgain(name: string, database: string): Shortage | undefined {
+    const shortages = this.#named(name).map((link) => link.secondLooks.look(database));
+    return shortages.find((shortage) => shortage !== undefined);
   }
 
   streamed(): readonly StreamedDatabase[] {

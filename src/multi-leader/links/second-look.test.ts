@@ -1,57 +1,59 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Refusal } from '../endpoint.ts';
-import type { JobEnd } from '../job.ts';
-import { pullFrom } from '../linked-peer.ts';
-import type { ScheduledJob } from '../scheduler.ts';
+import { openTestDatabases } from '../../database/test-database.ts';
+import { CopiedDatabases } from '../copied-databases.ts';
+import type { CopyProgress } from '../core/stream-model.ts';
+import type { ComparisonWatch } from '../stream/stream.ts';
 import { SecondLooks } from './second-look.ts';
 
-/** A link that has skipped some revisions, and the replications that are started beside it. */
-function scheduled() {
-  const begun: { readonly refusals: Refusal[]; readonly end: (outcome: JobEnd['outcome']) => void }[] = [];
-  const link = { passedOver: 0, request: pullFrom({ name: 'n1', url: 'http://n1' }, 'calendar') };
-  const scheduler: ConstructorParameters<typeof SecondLooks>[0] = {
-    add: (request, _origin, onEnd) => {
-      expect(request).toMatchObject({ continuous: false, useCheckpoints: false });
-      const refusals: Refusal[] = [];
-      const end = (outcome: JobEnd['outcome']) => {
-        const history = [{ doc_write_failures: refusals.length }];
-        onEnd({ outcome, error: undefined, report: { history } as unknown as JobEnd['report'] });
-      };
-      begun.push({ refusals, end });
-      return { refusals } as unknown as ScheduledJob;
-    },
+/** A stream that has skipped some revisions, and the comparisons that are started beside it. */
+async function streamed() {
+  const databases = await openTestDatabases();
+  await databases.create('calendar');
+  const begun: (ComparisonWatch & { readonly end: (failure?: string) => Promise<void> })[] = [];
+  const tally = { passedOver: 0 };
+  const stream: ConstructorParameters<typeof SecondLooks>[0] = {
+    progress: () => ({ tally }) as CopyProgress,
+    compareAgain: (_database, watch) =>
+      new Promise((resolve) => begun.push({ ...watch, end: (failure) => nextTurn(resolve(failure)) })),
   };
-  return { begun, link, looks: new SecondLooks(scheduler, () => (link.passedOver > 0 ? link : undefined)) };
+  const onDefect = (error: unknown) => expect.unreachable(String(error));
+  return {
+    begun,
+    tally,
+    looks: new SecondLooks(stream, { copied: new CopiedDatabases(databases), onDefect }),
+  };
 }
 
-test('nothing is looked for where nothing was passed over, and nothing twice that was found', () => {
-  const { begun, link, looks } = scheduled();
-  expect(looks.look('n1', 'calendar')).toBeUndefined();
+test('nothing is looked for where nothing was passed over, and nothing twice that was found', async () => {
+  const { begun, looks, tally } = await streamed();
+  expect(looks.look('calendar')).toBeUndefined();
   expect(begun).toEqual([]);
-  link.passedOver = 2;
+  tally.passedOver = 2;
   for (let times = 0; times < 3; times += 1)
-    expect(looks.look('n1', 'calendar')).toMatchObject({ isMissing: false });
+    expect(looks.look('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(1);
-  begun[0]!.end({ kind: 'completed' });
-  for (let times = 0; times < 3; times += 1) expect(looks.look('n1', 'calendar')).toBeUndefined();
+  begun[0]!.onPending(70);
+  expect(looks.look('calendar')?.text).toContain('70 changes to go');
+  await begun[0]!.end();
+  for (let times = 0; times < 3; times += 1) expect(looks.look('calendar')).toBeUndefined();
   expect(begun).toHaveLength(1);
-  link.passedOver = 3;
-  expect(looks.look('n1', 'calendar')).toMatchObject({ isMissing: false });
+  tally.passedOver = 3;
+  expect(looks.look('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(2);
 });
 
-test('what cannot be had is named, and looked for anew when somebody asks again', () => {
-  const { begun, link, looks } = scheduled();
-  link.passedOver = 4;
-  looks.look('n1', 'calendar');
-  for (const id of ['a', 'b', 'c', 'd']) begun[0]!.refusals.push({ id, revision: '1-0', reason: 'too deep' });
-  begun[0]!.end({ kind: 'completed' });
+test('what cannot be had is named, and looked for anew when somebody asks again', async () => {
+  const { begun, looks, tally } = await streamed();
+  tally.passedOver = 4;
+  looks.look('calendar');
+  for (const id of ['a', 'b', 'c', 'd']) begun[0]!.onRefused({ id, revision: '1-0', reason: 'too deep' });
+  await begun[0]!.end();
   const text = 'lacks "a" (too deep), "b" (too deep), "c" (too deep), and 1 more of calendar';
-  expect(looks.look('n1', 'calendar')).toEqual({ text, isMissing: true });
-  expect(looks.look('n1', 'calendar')).toMatchObject({ isMissing: false });
-  begun[1]!.end({ kind: 'failed', fault: 'transient', reason: 'no answer' });
-  const failed = { text: expect.stringContaining('no answer'), isMissing: false };
-  expect(looks.look('n1', 'calendar')).toEqual(failed);
-  looks.look('n1', 'calendar');
+  expect(looks.look('calendar')).toEqual({ text, isMissing: true });
+  expect(looks.look('calendar')).toMatchObject({ isMissing: false });
+  await begun[1]!.end('no answer');
+  expect(looks.look('calendar')).toEqual({ text: expect.stringContaining('no answer'), isMissing: false });
+  looks.look('calendar');
   expect(begun).toHaveLength(3);
 });

@@ -7,10 +7,9 @@
  * would be lost with the peer.
  */
 
-import { runOf } from '../core/replicator-attempt.ts';
-import type { JobEnd } from '../job.ts';
-import type { ReplicationRequest } from '../replication-request.ts';
-import type { ScheduledJob, Scheduler } from '../scheduler.ts';
+import type { Database } from '../../database/database.ts';
+import type { Refusal } from '../endpoint.ts';
+import type { Stream, StreamContext } from '../stream/stream.ts';
 
 const shownMax = 3;
 
@@ -22,77 +21,76 @@ export interface Shortage {
   readonly isMissing: boolean;
 }
 
-/** A link that has skipped revisions of a database, and the replication that would copy the same. */
-export interface PassingLink {
-  readonly passedOver: number;
-  readonly request: ReplicationRequest;
-}
-
-type FindLink = (peer: string, database: string) => PassingLink | undefined;
-
 interface Look {
-  /** The number of revisions that had been skipped when the check began. */
+  /** The number of revisions that the stream had skipped when the check began. */
   readonly passedOver: number;
-  readonly job: ScheduledJob;
-  end: JobEnd | undefined;
+  /** The first revisions that the check has skipped too, and the number of all. */
+  readonly shown: Refusal[];
+  missing: number;
+  pending?: number;
+  end?: { readonly failure: string | undefined };
 }
 
 export class SecondLooks {
-  readonly #scheduler: Pick<Scheduler, 'add'>;
-  readonly #passingOver: FindLink;
-  /** The present checks, by peer and database. */
-  readonly #looks = new Map<string, Look>();
+  readonly #stream: Pick<Stream, 'compareAgain' | 'progress'>;
+  readonly #context: Pick<StreamContext, 'copied' | 'onDefect'>;
+  readonly #looks = new WeakMap<Database, Look>();
 
-  constructor(scheduler: Pick<Scheduler, 'add'>, passingOver: FindLink) {
-    this.#passingOver = passingOver;
-    this.#scheduler = scheduler;
+  constructor(
+    stream: Pick<Stream, 'compareAgain' | 'progress'>,
+    context: Pick<StreamContext, 'copied' | 'onDefect'>,
+  ) {
+    this.#stream = stream;
+    this.#context = context;
   }
 
   /**
    * Starts a check, or returns its result; undefined when nothing is missing. The result of a finished check is given
    * only once: the next call checks again, because the operator may have removed the cause.
    */
-  look(peer: string, database: string): Shortage | undefined {
-    const link = this.#passingOver(peer, database);
-    if (link === undefined) return undefined;
-    const { passedOver } = link;
-    const name = `${peer}/${database}`;
-    const known = this.#looks.get(name);
+  look(database: string): Shortage | undefined {
+    const { copied } = this.#context;
+    const identity = copied.identityOf(database);
+    const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).tally.passedOver;
+    if (identity === undefined || passedOver === 0) return undefined;
+    const replica = copied.replicas.get(identity)!;
+    const known = this.#looks.get(replica);
     const isOver = known?.end !== undefined && known.passedOver !== passedOver;
-    const look = known === undefined || isOver ? this.#begin(link.request, passedOver) : known;
-    this.#looks.set(name, look);
+    const look = known === undefined || isOver ? this.#begin(identity, passedOver) : known;
+    this.#looks.set(replica, look);
     const shortage = shortageOf(look, database);
-    if (look.end !== undefined && shortage !== undefined) this.#looks.delete(name);
+    if (look.end !== undefined && shortage !== undefined) this.#looks.delete(replica);
     return shortage;
   }
 
-  #begin(link: ReplicationRequest, passedOver: number): Look {
-    const request = { ...link, continuous: false, useCheckpoints: false };
-    const look: Look = {
-      passedOver,
-      job: this.#scheduler.add(request, { kind: 'request' }, (end) => {
-        look.end = end;
-      }),
-      end: undefined,
-    };
+  #begin(identity: string, passedOver: number): Look {
+    const look: Look = { passedOver, shown: [], missing: 0 };
+    const comparison = this.#stream.compareAgain(identity, {
+      onPending: (pending) => {
+        look.pending = pending;
+      },
+      onRefused: (refusal) => {
+        look.missing += 1;
+        if (look.shown.length < shownMax) look.shown.push(refusal);
+      },
+    });
+    comparison.then((failure) => {
+      look.end = { failure };
+    }, this.#context.onDefect);
     return look;
   }
 }
 
-function shortageOf({ end, job }: Look, database: string): Shortage | undefined {
+function shortageOf({ end, missing, pending, shown }: Look, database: string): Shortage | undefined {
   const what = `documents of ${database} that it had passed over`;
   if (end === undefined) {
-    const pending = job.job && runOf(job.job.state)?.pending;
     const toGo = pending === undefined ? '' : `, ${pending} changes to go`;
     return { text: `looks again for ${what}${toGo}`, isMissing: false };
   }
-  if (end.outcome.kind !== 'completed') {
-    const why = end.outcome.kind === 'failed' ? end.outcome.reason : 'it was stopped';
-    return { text: `could not look again for ${what}: ${why}`, isMissing: false };
-  }
-  const missing = end.report?.history[0]?.doc_write_failures ?? 0;
+  if (end.failure !== undefined)
+    return { text: `could not look again for ${what}: ${end.failure}`, isMissing: false };
   if (missing === 0) return undefined;
-  const shown = job.refusals.slice(0, shownMax).map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
+  const named = shown.map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
   const more = missing > shown.length ? `, and ${missing - shown.length} more` : '';
-  return { text: `lacks ${shown.join(', ')}${more} of ${database}`, isMissing: true };
+  return { text: `lacks ${named.join(', ')}${more} of ${database}`, isMissing: true };
 }

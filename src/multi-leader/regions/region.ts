@@ -148,21 +148,12 @@ export class Region implements RegionServices {
         this.#replicated.forward({ name: database.name, reference, settings: catalogAck, edits }, options),
       region: {
         identity,
-        revisionsLimit: () => this.#revisionsLimit(database.revisionsLimit()),
+        revisionsLimit: () =>
+          database.revisionsLimit() === limits.revisionsLimitDefault ? undefined : database.revisionsLimit(),
         changeSettings: (change) => this.#context.changeSettings(database.name, change),
       },
     });
   };
-
-  /** Nodes of earlier releases keep the default number of revisions, and all replicas of a region have to keep the same. */
-  #revisionsLimit(wanted: number): number | undefined {
-    const usual = limits.revisionsLimitDefault;
-    if (wanted === usual) return undefined;
-    // While a member has not answered yet, the longer history is the choice that loses nothing.
-    const reads = (node: string) =>
-      node === this.#context.self || (this.#standings.readsLimit(node) ?? wanted > usual);
-    return this.#membership?.memberNames().every(reads) ? wanted : undefined;
-  }
 
   status(): ClusterStatus | undefined {
     return this.#membership && shownStatus(this.#membership.group.status());
@@ -186,11 +177,6 @@ export class Region implements RegionServices {
   /** What the other nodes of the cluster say; undefined: a node has not answered yet. */
   others(): ReadonlyMap<string, RegionStanding | undefined> {
     return this.#standings.others();
-  }
-
-  /** Whether all nodes of this region run a release that reads the marks of sessions. */
-  get readsMarks(): boolean {
-    return this.#standings.allReadMarks(this.#context.name);
   }
 
   isPresent(node: string): boolean {

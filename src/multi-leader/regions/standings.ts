@@ -5,7 +5,7 @@ import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
-import { isOfEarlierRelease, PeerRequestError } from '../../peers/peer-link.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { atNextBeat } from '../../runtime/beat.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -13,14 +13,6 @@ import type { RegionStanding } from '../core/regions.ts';
 
 const answerMsMax = 2_000;
 const askMs = 1_000;
-
-/** The standing of a node whose release knows no regions, or that was given none. */
-const withoutRegion: RegionStanding = {
-  region: undefined,
-  group: undefined,
-  members: [],
-  leader: undefined,
-};
 
 type Question = { readonly op: 'standing' } | { readonly op: 'membership' };
 
@@ -44,9 +36,6 @@ export class Standings {
   #present: ReadonlySet<string> = new Set();
   /** When each node that does not answer was first asked in vain, by the monotonic clock. */
   #silentSince: ReadonlyMap<string, number> = new Map();
-  /** The nodes whose release refuses the marks of sessions (replication/session-marks.ts). */
-  readonly #withoutMarks = new Set<string>();
-  readonly #readsLimit = new Map<string, boolean>();
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isStopped = false;
@@ -59,18 +48,6 @@ export class Standings {
   /** Every other node of the cluster; undefined for one that has not answered yet. */
   others(): ReadonlyMap<string, RegionStanding | undefined> {
     return new Map(this.#context.peers().map(({ name }) => [name, this.#known.get(name)]));
-  }
-
-  allReadMarks(region: string | undefined): boolean {
-    if (this.#withoutMarks.size === 0) return true;
-    return !this.#context
-      .peers()
-      .some(({ name }) => this.#withoutMarks.has(name) && this.#known.get(name)?.region === region);
-  }
-
-  /** Whether the node's release applies the `_revs_limit` that a write names. Undefined: the node has not answered yet. */
-  readsLimit(name: string): boolean | undefined {
-    return this.#readsLimit.get(name);
   }
 
   isPresent(name: string): boolean {
@@ -101,6 +78,7 @@ export class Standings {
   #serve(bytes: Uint8Array): Uint8Array {
     const { membership, own } = this.#context;
     const { op } = objectIn(bytes);
+    // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
     if (op === 'standing')
       return Buffer.from(JSON.stringify({ ...own(), readsMarks: true, readsLimit: true }));
     if (op === 'membership') return Buffer.from(JSON.stringify({ membership: membership() }));
@@ -110,9 +88,7 @@ export class Standings {
   /** The members of the region's group as that node knows them. Never rejects. */
   async membershipAt(peer: string): Promise<CommittedMembership | undefined> {
     const answer = await this.#ask(peer, { op: 'membership' });
-    return answer instanceof PeerRequestError
-      ? undefined
-      : (answer.membership as CommittedMembership | undefined);
+    return answer?.membership as CommittedMembership | undefined;
   }
 
   async #askAll(): Promise<void> {
@@ -121,11 +97,8 @@ export class Standings {
     await Promise.all(
       this.#context.peers().map(async ({ name }) => {
         const answer = await this.#ask(name, { op: 'standing' });
-        if (answer instanceof PeerRequestError && !isOfEarlierRelease(answer)) return;
-        this.#known.set(name, answer instanceof PeerRequestError ? withoutRegion : standingIn(answer));
-        if (answer instanceof PeerRequestError || answer.readsMarks === true) this.#withoutMarks.delete(name);
-        else this.#withoutMarks.add(name);
-        this.#readsLimit.set(name, !(answer instanceof PeerRequestError) && answer.readsLimit === true);
+        if (answer === undefined) return;
+        this.#known.set(name, standingIn(answer));
         present.add(name);
       }),
     );
@@ -139,10 +112,8 @@ export class Standings {
     if (!this.#isStopped) await this.#context.onRound();
   }
 
-  async #ask(
-    peer: string,
-    question: Question,
-  ): Promise<Readonly<Record<string, unknown>> | PeerRequestError> {
+  /** Undefined: the peer does not answer. */
+  async #ask(peer: string, question: Question): Promise<Readonly<Record<string, unknown>> | undefined> {
     try {
       const bytes = Buffer.from(JSON.stringify(question));
       return objectIn(
@@ -152,7 +123,7 @@ export class Standings {
       );
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      return error;
+      return undefined;
     }
   }
 }

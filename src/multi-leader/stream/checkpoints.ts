@@ -1,6 +1,6 @@
 /**
- * The checkpoint of a stream in a replica. It is a local document, so the log of a region brings it to the next leader. It has the
- * id of the replication over HTTP between the same two ends, and a stream goes on from the checkpoint of that one.
+ * The checkpoint of a stream in a replica. It is a local document, so the log of a region brings it to the next leader. Data of a
+ * release without streams has the checkpoint of a replication over HTTP under the same id, and a stream goes on from that one.
  */
 
 import type { Database } from '../../database/database.ts';

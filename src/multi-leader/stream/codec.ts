@@ -31,7 +31,8 @@ export const fetchedBytesMax = 1_048_576;
 export interface Questions {
   /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
   readonly streamNews: NewsQuestion & { readonly heardElsewhere: readonly string[] };
-  readonly streamBatch: BatchQuestion;
+  /** `ids`: only the leaves of these documents are wanted. A node of release 0.3.0 ignores that, and gives its whole feed. */
+  readonly streamBatch: BatchQuestion & { readonly ids?: readonly string[] | undefined };
   /** `end`: that of the feed which named the leaves. */
   readonly streamRevisions: {
     readonly database: string;

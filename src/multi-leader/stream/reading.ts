@@ -24,6 +24,8 @@ export interface BatchWish {
   readonly bytesMax: number;
   /** Bodies come along unless these nodes wrote them. Undefined: no body comes along. */
   readonly bodiesExceptOf: readonly string[] | undefined;
+  /** Leaves out the changes of all other documents. */
+  readonly ids?: readonly string[] | undefined;
 }
 
 export interface ReadBatch {
@@ -46,7 +48,7 @@ export async function confirms(database: Database, end: Position): Promise<boole
 }
 
 export async function readBatch(database: Database, wish: BatchWish): Promise<ReadBatch> {
-  const { after, bytesMax } = wish;
+  const { after, bytesMax, ids } = wish;
   const end = endOf(database);
   const { lastEntry } = database;
   const writer = new RowsWriter();
@@ -54,7 +56,8 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
   let rowCount = 0;
   let pending = 0;
   const since = formatPosition({ ...end, place: after });
-  feed: for await (const { lastSequence, rows } of database.changes({ since, style: 'all_docs' })) {
+  const only = ids && { filter: { kind: 'ids', ids: new Set(ids) } as const };
+  feed: for await (const { lastSequence, rows } of database.changes({ since, style: 'all_docs', ...only })) {
     for (const row of rows) {
       if (writer.bytes >= bytesMax) {
         pending = await database.changesAfter(positionOf(sequence).place);

@@ -5,7 +5,7 @@ import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { messages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { Room } from '../../runtime/room.ts';
-import type { Batch, News } from '../core/stream-model.ts';
+import type { Batch, News, Reach } from '../core/stream-model.ts';
 import { ContentFault, type Refusal } from '../endpoint.ts';
 import {
   type Answer,
@@ -27,15 +27,22 @@ export class RemoteSource {
   readonly #transport: Pick<PeerTransport, 'request'>;
   readonly #peer: string;
   readonly #signal: AbortSignal;
+  readonly #timeoutMs: number;
   readonly #rooms = {
     streamRevisions: new Room(fetchedAtOnce * fetchedBytesMax),
     streamContent: new Room(fetchedAtOnce * fetchedBytesMax),
   };
 
-  constructor(transport: Pick<PeerTransport, 'request'>, peer: string, signal: AbortSignal) {
+  constructor(
+    transport: Pick<PeerTransport, 'request'>,
+    peer: string,
+    signal: AbortSignal,
+    timeoutMs = answerMsMax,
+  ) {
     this.#transport = transport;
     this.#peer = peer;
     this.#signal = signal;
+    this.#timeoutMs = timeoutMs;
   }
 
   async news(question: Questions['streamNews']): Promise<News<Rows>> {
@@ -52,6 +59,20 @@ export class RemoteSource {
   async batch(question: Questions['streamBatch']): Promise<Batch<Rows> | undefined> {
     const { json, parts } = await this.#ask('streamBatch', question);
     return json.batch && { ...json.batch, rows: parts };
+  }
+
+  /**
+   * Names the leaves of a database from the start of its feed to the end: at least those of `ids`, or all. The last batch has no
+   * pending changes, unless the peer does not have the database.
+   */
+  async *feed(database: string, ids?: readonly string[]): AsyncIterable<Batch<Rows>> {
+    for (let since: Reach | undefined; ; ) {
+      const batch = await this.batch({ database, ids, since, size: 'long', wantsBodies: false });
+      if (batch === undefined) return;
+      yield batch;
+      if (batch.pending === 0) return;
+      since = batch.reach;
+    }
   }
 
   async *revisions(
@@ -96,7 +117,7 @@ export class RemoteSource {
     this.#signal.throwIfAborted();
     const bytes = Buffer.from(JSON.stringify(question));
     const answer = await this.#transport.request(this.#peer, messages[name].kind, bytes, {
-      timeoutMs: answerMsMax,
+      timeoutMs: this.#timeoutMs,
     });
     this.#signal.throwIfAborted();
     return decodeAnswer(answer);

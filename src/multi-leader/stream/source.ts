@@ -134,15 +134,23 @@ export class StreamSource implements Part {
 
   async #batch({
     database,
+    ids,
     since,
     size,
     wantsBodies,
   }: Questions['streamBatch']): Promise<Answer<'streamBatch'>> {
     const replica = this.#context.copied.replicas.get(database);
     if (replica === undefined) return { json: { batch: undefined }, parts: [] };
-    const after = since !== undefined && (await confirms(replica, since.end)) ? since.place : 0;
+    const known = since !== undefined && (await confirms(replica, since.end)) ? since.place : 0;
+    // A question for no document only asks where the feed ends.
+    const after = ids?.length === 0 ? replica.place : known;
     const bodiesExceptOf = wantsBodies ? [] : undefined;
-    const { batch, parts } = await readBatch(replica, { after, bytesMax: bytesMax[size], bodiesExceptOf });
+    const { batch, parts } = await readBatch(replica, {
+      after,
+      bytesMax: bytesMax[size],
+      bodiesExceptOf,
+      ids,
+    });
     return { json: { batch }, parts };
   }
 

@@ -1,7 +1,7 @@
 /** Both ends of a stream over real replicas. The simulation covers the order of events; these tests cover what travels. */
 
 import { randomBytes } from 'node:crypto';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import { arrival, bodyValue, edit, openTestDatabases, write } from '../../database/test-database.ts';
@@ -9,6 +9,7 @@ import { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { joined } from '../../peers/peer-frames.ts';
+import { objectIn } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -16,8 +17,9 @@ import { systemRandom } from '../../runtime/system-random.ts';
 import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import { CopiedDatabases } from '../copied-databases.ts';
+import { MultiLeader } from './multi-leader.ts';
 import { StreamSource } from './source.ts';
-import { Stream } from './stream.ts';
+import { Stream, type StreamContext } from './stream.ts';
 
 const { streamBatch, streamContent, streamNews, streamRevisions } = messages;
 const quickClock: Clock = { ...systemClock, after: (ms, work) => systemClock.after(ms / 100, work) };
@@ -60,27 +62,37 @@ async function startSource(disk: MemoryStore): Promise<void> {
   });
 }
 
+const transport: StreamContext['transport'] = {
+  linkState: () => ({ kind: 'up', sinceMs: 0 }),
+  request: async (_peer, kind, bytes) => {
+    asked.push(kind);
+    await beforeAnswer(kind);
+    return Promise.resolve(inbox.onRequest('n2', kind, joined(bytes))).catch((error: unknown) => {
+      throw error instanceof PeerRefusal
+        ? new PeerRequestError('refused', 'not_delivered', error.message)
+        : error;
+    });
+  },
+};
+
+/** The way to a node of release 0.3.0, which does not know the `ids` of a batch. */
+const withoutIds: StreamContext['transport'] = {
+  ...transport,
+  request: (peer, kind, bytes, options) => {
+    const question = { ...objectIn(joined(bytes)), ids: undefined };
+    return transport.request(peer, kind, Buffer.from(JSON.stringify(question)), options);
+  },
+};
+
 function startStream(heardElsewhere = ['n2']): void {
   stream?.close();
   stream = new Stream({
     peer: 'n1',
     copied: new CopiedDatabases(here),
     clock: quickClock,
-    transport: {
-      linkState: () => ({ kind: 'up', sinceMs: 0 }),
-      request: async (_peer, kind, bytes) => {
-        asked.push(kind);
-        await beforeAnswer(kind);
-        return Promise.resolve(inbox.onRequest('n2', kind, joined(bytes))).catch((error: unknown) => {
-          throw error instanceof PeerRefusal
-            ? new PeerRequestError('refused', 'not_delivered', error.message)
-            : error;
-        });
-      },
-    },
+    transport,
     checkpointIdOf: () => 'link',
     heardElsewhere: () => heardElsewhere,
-    onRelease: () => undefined,
     onRefused: (_replica, { id }) => refused.push(id),
     onDefect: (error) => defects.push(error),
   });
@@ -99,6 +111,16 @@ function untilSaved(name: string, identity = name): Promise<void> {
   const saved = there.get(name).currentSequence();
   return until(() => expect(stream?.progress(identity)).toMatchObject({ saved, pending: 0, lagMs: 0 }));
 }
+
+function shown(database: Database, id: string) {
+  return database
+    .readOpenRevisions(id, 'all', { path: true })
+    .map((leaf) =>
+      leaf.kind === 'found' ? { ...leaf.document, body: Buffer.from(leaf.document.body).toString() } : leaf,
+    );
+}
+
+const sidesOf = (id: string) => ['right', 'left'].map((side) => arrival(id, 2, [side, 'root'], { side }));
 
 async function attach(database: Database, id: string, content: Buffer): Promise<string> {
   const blob = await database.storeBlob(
@@ -120,19 +142,12 @@ test('histories, conflicts, merges, deletions, stamps and large documents arrive
   await write(from, 'large', { text: 'x'.repeat(1_500_000) });
   await write(from, 'larger', { text: 'y'.repeat(1_600_000) });
   await attach(from, 'empty', Buffer.alloc(0));
-  const sidesOf = (id: string) => ['right', 'left'].map((side) => arrival(id, 2, [side, 'root'], { side }));
   await from.insert([...sidesOf('conflict'), ...sidesOf('merged')]);
   await from.edit([
     { ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) },
   ]);
   startStream();
   await untilSaved('notes');
-  const shown = (database: Database, id: string) =>
-    database
-      .readOpenRevisions(id, 'all', { path: true })
-      .map((leaf) =>
-        leaf.kind === 'found' ? { ...leaf.document, body: Buffer.from(leaf.document.body).toString() } : leaf,
-      );
   for (const id of ['한글', 'gone', 'large', 'larger', 'empty', 'conflict', 'merged'])
     expect(shown(to, id)).toEqual(shown(from, id));
   expect(to.openConflicts()).toBe(1);
@@ -286,4 +301,102 @@ test.each([
   startStream();
   await untilSaved('notes');
   expect(stream?.progress('notes').tally.checked).toBe(checked);
+});
+
+test('a second comparison copies what the stream passed over, and names what is still missing', async () => {
+  const [from, to] = await createBoth('notes');
+  const keys = new DatabaseKeys(there.numberOf('notes'));
+  await write(from, 'damaged', {});
+  store.spoil(keys.ofText(keyKinds.head, 'damaged'));
+  await attach(from, 'photo', Buffer.from('a cat'));
+  const unreadable = vi.spyOn(from, 'readBlob').mockImplementation(async function* () {});
+  startStream();
+  await untilSaved('notes');
+  expect(refused.toSorted()).toEqual(['damaged', 'photo']);
+  unreadable.mockRestore();
+  const missing: string[] = [];
+  const watch = {
+    onPending: () => undefined,
+    onRefused: ({ id }: { readonly id: string }) => missing.push(id),
+  };
+  expect(await stream?.compareAgain('notes', watch)).toBeUndefined();
+  expect(missing).toEqual(['damaged']);
+  expect(shown(to, 'photo')).toEqual(shown(from, 'photo'));
+  await there.drop('notes', []);
+  expect(await stream?.compareAgain('notes', watch)).toContain('deleted');
+});
+
+describe.each([
+  { peer: 'this release', way: transport },
+  { peer: 'release 0.3.0', way: withoutIds },
+])('single documents from a peer of $peer', ({ way }) => {
+  const strategy = () =>
+    new MultiLeader({
+      transport: way,
+      copied: new CopiedDatabases(here),
+      peers: () => ['n1'],
+      copyAll: async () => [],
+    });
+  const copiesOf = (replica: Database, ids: readonly string[]) => {
+    const damaged = ids.map((id) => ({ id, leaves: undefined, isWhole: true, isGivenUp: false }));
+    return strategy().copies(replica, damaged, new AbortController().signal);
+  };
+
+  test('a roaming client gets the revisions that it names, and no others', async () => {
+    const [from, to] = await createBoth('notes');
+    await attach(from, 'photo', Buffer.from('a cat'));
+    await write(from, 'other', {});
+    const [leaf] = from.readOpenRevisions('photo', 'all');
+    const named = leaf?.kind === 'found' ? [leaf.document.revision] : [];
+    await strategy().fetchMissing(
+      to,
+      new Map([
+        ['photo', named],
+        ['never', ['1-written']],
+      ]),
+    );
+    expect(shown(to, 'photo')).toEqual(shown(from, 'photo'));
+    expect(to.documentCount()).toBe(1);
+  });
+
+  test('the copies for a repair have all leaves, stamps and contents, also behind a full batch', async () => {
+    const [from, to] = await createBoth('notes');
+    await from.insert([...sidesOf('conflict'), ...sidesOf('merged')]);
+    await from.edit(Array.from({ length: 4_500 }, (_, n) => edit(`${n}`.padEnd(900, '-'), {})));
+    await from.edit([
+      { ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) },
+    ]);
+    await attach(from, 'photo', Buffer.from('a cat'));
+    const ids = ['conflict', 'merged', 'photo'];
+    const { revisions, silent } = await copiesOf(to, [...ids, 'unknown']);
+    expect([[...revisions.keys()], silent]).toEqual([ids, []]);
+    expect(countOf(streamBatch)).toBe(way === transport ? 1 : 2);
+    await to.insert([...revisions.values()].flat());
+    for (const id of ids) expect(shown(to, id)).toEqual(shown(from, id));
+  });
+
+  test('a peer that does not answer may have a copy, and one with a later database of the name has none', async () => {
+    await write(await create(there, 'notes', 'later'), 'a', {});
+    const to = await create(here, 'notes', 'former');
+    expect(await copiesOf(to, ['a'])).toMatchObject({ revisions: new Map(), silent: [] });
+    beforeAnswer = () => Promise.reject(new PeerRequestError('link_lost', 'unknown', 'n1: link_lost'));
+    expect(await copiesOf(to, ['a'])).toMatchObject({ revisions: new Map(), silent: ['n1'] });
+    await strategy().fetchMissing(to, new Map([['a', ['1-a']]]));
+  });
+
+  test('a crowd of clients is served, with few questions open at a time', async () => {
+    const [from, to] = await createBoth('notes');
+    const ids = Array.from({ length: 100 }, (_, n) => `note-${n}`);
+    const revisions = await Promise.all(ids.map((id) => write(from, id, {})));
+    const held: (() => void)[] = [];
+    beforeAnswer = () => new Promise<void>((answer) => held.push(answer));
+    const fetcher = strategy();
+    const fetches = ids.map((id, at) => fetcher.fetchMissing(to, new Map([[id, [revisions[at]!]]])));
+    await until(() => expect(asked).not.toEqual([]));
+    expect(asked).toHaveLength(16);
+    beforeAnswer = () => undefined;
+    for (const answer of held) answer();
+    await Promise.all(fetches);
+    expect(to.documentCount()).toBe(100);
+  });
 });

@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors.ts';
-import { isOfEarlierRelease, PeerRequestError } from '../../peers/peer-link.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { CopiedDatabases } from '../copied-databases.ts';
@@ -14,13 +14,14 @@ import {
   type StreamEvent,
   type StreamTimer,
   streamPace,
+  type Tally,
 } from '../core/stream-model.ts';
 import { StreamReader } from '../core/stream-reader.ts';
 import { classify, type Refusal } from '../endpoint.ts';
 import { readCheckpoint, writeCheckpoint } from './checkpoints.ts';
 import type { Rows } from './codec.ts';
 import { RemoteSource } from './remote-source.ts';
-import { writeBatch } from './writing.ts';
+import { type Writing, writeBatch } from './writing.ts';
 
 export interface StreamContext {
   readonly peer: string;
@@ -30,11 +31,14 @@ export interface StreamContext {
   readonly checkpointIdOf: (replica: Database) => string;
   /** The nodes whose writes come here on another way than through this peer. */
   readonly heardElsewhere: () => readonly string[];
-  /** Called with each answer that shows whether the peer's release knows streams. */
-  readonly onRelease: (knowsStreams: boolean) => void;
   /** Called for every revision that is passed over. */
   readonly onRefused: (replica: Database, refusal: Refusal) => void;
   readonly onDefect: (error: unknown) => void;
+}
+
+export interface ComparisonWatch extends Pick<Writing, 'onRefused'> {
+  /** Called after each batch with the number of changes that are still to compare. */
+  readonly onPending: (changes: number) => void;
 }
 
 type Event = StreamEvent<Rows>;
@@ -71,6 +75,24 @@ export class Stream {
 
   lacks(identity: string): boolean {
     return this.#reader.lacks(identity);
+  }
+
+  /**
+   * Compares a database once more from the start of the peer's feed, and copies missing revisions. The stream goes on beside that,
+   * and keeps its checkpoint. Resolves with the reason if the comparison does not reach the end of the feed.
+   */
+  async compareAgain(database: string, watch: ComparisonWatch): Promise<string | undefined> {
+    const replica = this.#replica(database);
+    try {
+      for await (const batch of this.#source.feed(database)) {
+        await this.#write({ batch, database, replica, onRefused: watch.onRefused });
+        if (batch.pending === 0) return undefined;
+        watch.onPending(batch.pending);
+      }
+      return 'the database was deleted there';
+    } catch (error) {
+      return this.#closing.signal.aborted ? 'it was stopped' : this.#reasonOf(error);
+    }
   }
 
   /** Work that has begun ends at its next step. The next stream goes on from the checkpoints. */
@@ -121,20 +143,12 @@ export class Stream {
   }
 
   async #ask(question: NewsQuestion): Promise<Event> {
-    const { heardElsewhere, onRelease } = this.#context;
-    try {
-      const news = await this.#source.news({ ...question, heardElsewhere: heardElsewhere() });
-      onRelease(true);
-      return { kind: 'news', news };
-    } catch (error) {
-      if (error instanceof PeerRequestError && isOfEarlierRelease(error) && !this.#closing.signal.aborted)
-        onRelease(false);
-      throw error;
-    }
+    const heardElsewhere = this.#context.heardElsewhere();
+    return { kind: 'news', news: await this.#source.news({ ...question, heardElsewhere }) };
   }
 
   async #do(effect: Task): Promise<Event> {
-    const { checkpointIdOf, clock, onRefused } = this.#context;
+    const { checkpointIdOf, onRefused } = this.#context;
     const { task } = effect;
     if (effect.kind === 'read')
       return { kind: 'read', task, batch: await this.#source.batch(effect.question) };
@@ -143,16 +157,19 @@ export class Stream {
       await writeCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
       return { kind: 'saved', task };
     }
-    const tally = await writeBatch({
-      source: this.#source,
-      database: effect.database,
-      batch: effect.batch,
+    const { batch, database } = effect;
+    const tally = await this.#write({
+      batch,
+      database,
       replica,
-      clock,
-      signal: this.#closing.signal,
       onRefused: (refusal) => onRefused(replica, refusal),
     });
     return { kind: 'written', task, tally };
+  }
+
+  #write(work: Omit<Writing, 'clock' | 'signal' | 'source'>): Promise<Tally> {
+    const { clock } = this.#context;
+    return writeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
   }
 
   #replica(identity: string): Database {

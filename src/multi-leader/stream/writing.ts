@@ -7,6 +7,7 @@ import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { isNestedDeeper } from '../../document/json/nesting.ts';
+import type { Position } from '../../replication/position.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';
 import type { Batch, Tally } from '../core/stream-model.ts';
@@ -20,10 +21,14 @@ import type { RemoteSource } from './remote-source.ts';
 const partsAtOnce = 3;
 const pauses = { firstMs: 500, maxMs: 5_000 } as const;
 
-export interface Writing extends Pick<Patience, 'clock' | 'onRefused' | 'signal'> {
+/** A database at another node. */
+export interface RemoteDatabase {
   readonly source: RemoteSource;
   /** The identity of the database. */
   readonly database: string;
+}
+
+export interface Writing extends RemoteDatabase, Pick<Patience, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
   readonly batch: Batch<Rows>;
 }
@@ -36,7 +41,7 @@ export async function writeBatch(writing: Writing): Promise<Tally> {
     clock,
     signal,
     pauses,
-    source: { fetchDocuments: (wanted) => fetchDocuments(wanted, writing) },
+    source: { fetchDocuments: (wanted) => fetchDocuments(writing, batch.reach.end, wanted) },
     target: {
       writeDocuments: (documents) => writeDocuments(replica, documents, { author: undefined, signal }),
     },
@@ -78,19 +83,24 @@ function* compared(replica: Database, part: Rows[number]) {
   return { all, carried, lacking };
 }
 
-async function* fetchDocuments(wanted: WantedRevisions, writing: Writing): AsyncIterable<FetchedChunk> {
-  const { batch, database, source } = writing;
+/** @param end that of the feed which named the revisions */
+export async function* fetchDocuments(
+  remote: RemoteDatabase,
+  end: Position,
+  wanted: WantedRevisions,
+): AsyncIterable<FetchedChunk> {
+  const { database, source } = remote;
   const leaves = [...wanted].flatMap(([id, revisions]) =>
     revisions.map((revision) => [id, revision] as const),
   );
-  for await (const { failed, revisions } of source.revisions({ database, end: batch.reach.end, leaves }))
-    yield chunkOf(revisions, failed, writing);
+  for await (const { failed, revisions } of source.revisions({ database, end, leaves }))
+    yield chunkOf(revisions, failed, remote);
 }
 
 function chunkOf(
   revisions: readonly WholeRevision[],
   failed: readonly Refusal[],
-  { database, source }: Writing,
+  { database, source }: RemoteDatabase,
 ): FetchedChunk {
   const documents: TransferDocument[] = [];
   const refused: Refusal[] = [];
