@@ -10,6 +10,10 @@ const nodes = [
 const leader: ShownCluster = {
   node: 'n1',
   version: '0.3.0',
+  ...{ region_name: null, region: null, topology: null, links: [] },
+  ...{ filling: null, missing_votes: null, disk: null },
+  ...{ left_behind: [], silent_nodes: [], silent_regions: [] },
+  acknowledgement_total: 2,
   kind: 'voter',
   removed: null,
   awaits_admission: false,
@@ -108,16 +112,6 @@ test('a topology that does not hold is told once, with the reason', () => {
   ]);
   const held = { name: 'ring', detour: null };
   expect(statusText([seen('n1', { ...leader, topology: held })], plain)).not.toContain('--topology');
-});
-
-test('a node of an earlier release, which tells no lag, is shown with the changes that it lacks', () => {
-  const links = [
-    { from: 'berlin', changes_pending: 0 },
-    { from: 'oregon', changes_pending: 12 },
-  ];
-  expect(statusText([seen('n1', { ...leader, links })], plain)).toMatch(
-    /late: block\n\nn1 lacks 12 changes of oregon\n$/,
-  );
 });
 
 test('a member that takes no part in the group is told from a node that is none', () => {

@@ -77,7 +77,7 @@ function missingVotesOf(seen: readonly SeenNode[]): readonly string[] {
 
 /** This command may reach nodes that do not reach each other, so each line names the nodes that wait for an answer. */
 function silencesOf(seen: readonly SeenNode[]): readonly string[] {
-  const lines = (kind: string, silent: (cluster: ShownCluster) => readonly ShownSilence[] | undefined) => {
+  const lines = (kind: string, silent: (cluster: ShownCluster) => readonly ShownSilence[]) => {
     const told = seen.flatMap(({ cluster, name: by }) =>
       ((cluster && silent(cluster)) ?? []).map((silence) => ({ ...silence, by })),
     );
@@ -111,7 +111,7 @@ function oddsOf(seen: readonly SeenNode[]): string | undefined {
 
 /** The last epochs, how writes are acknowledged, and which nodes are expected back. */
 function factsOf(cluster: ShownCluster): string {
-  const { acknowledgement, epochs, left_behind: behind = [] } = cluster;
+  const { acknowledgement, epochs, left_behind: behind } = cluster;
   const led = epochs.slice(-epochsShownMax).map(({ first_index: from, leader, term }) => {
     return `${leader.replace(/#.*/, '')} from ${from} (term ${term})`;
   });
@@ -119,7 +119,7 @@ function factsOf(cluster: ShownCluster): string {
     return `${name} ${ack}${followers === undefined ? '' : `(${followers})`}, late: ${late}`;
   });
   const shown = acks.slice(0, databasesShownMax);
-  const rest = (cluster.acknowledgement_total ?? acks.length) - shown.length;
+  const rest = cluster.acknowledgement_total - shown.length;
   const more = rest > 0 ? [`and ${rest} more`] : [];
   const facts = [
     ...(led.length === 0 ? [] : [`Led by: ${led.join(', ')}`]),
@@ -146,8 +146,8 @@ function regionsOf(seen: readonly SeenNode[]): string {
 }
 
 /** Empty for a link through which the node has everything. */
-function linkText(name: string, { changes_pending: changes, error = null, from, lag_ms: lag }: ShownLink) {
-  const since = lag === undefined ? '' : ` (${(lag / 1_000).toFixed(1)} s)`;
+function linkText(name: string, { changes_pending: changes, error, from, lag_ms: lag }: ShownLink) {
+  const since = ` (${(lag / 1_000).toFixed(1)} s)`;
   if (error !== null) return [`${name} gets no changes of ${from}${since}: ${error}\n`];
   return changes ? [`${name} lacks ${changes} changes of ${from}${since}\n`] : [];
 }

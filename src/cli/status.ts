@@ -97,7 +97,7 @@ async function overviewFrom(node: RunningNode, query: string): Promise<Overview>
 async function askOther(node: RunningNode, path: string): Promise<ShownCluster | undefined> {
   try {
     const cluster = await node.json<ShownCluster>('GET', path, { timeoutMs: otherAnswerMsMax });
-    return cluster.version === undefined ? undefined : cluster;
+    return 'version' in cluster ? cluster : undefined;
   } catch (error) {
     if (error instanceof RunningNodeError) return undefined;
     throw error;

@@ -70,10 +70,6 @@ test('an address that ends in a slash may be joined with a path that begins with
   expect((await send('PUT', '//db//joined', [], '{}')).json.id).toBe('joined');
 });
 
-test('what a node of an earlier build forwards means what that node took it for', async () => {
-  expect((await send('PUT', '/db/p+q', ['Tercet-Forwarded: n2'], '{}')).json.id).toBe('p+q');
-});
-
 test.each(['1-x', '"REV"', 'REV', 'W/"REV"', '"REV-gzip"'])('If-Match: %s', async (tag) => {
   for (const path of ['/db/tagged', '/db/_local/tagged']) {
     const known = (await send('GET', path)).json._rev;

@@ -179,9 +179,7 @@ export class Exchange {
     response: ServerResponse,
     { expectsContinue, takeOver }: ExchangeWays,
   ) {
-    // Forwarding nodes encode `+`, but those of earlier versions do not, and mean a plus by it.
-    const plus = request.headers[forwardedHeader] === undefined ? 'space' : 'plus';
-    const target = parseTarget(request.url ?? '/', plus);
+    const target = parseTarget(request.url ?? '/');
     this.shared = shared;
     this.services = shared.services;
     this.request = request;

@@ -197,7 +197,6 @@ function open(
   const { protocol, hostname, port } = new URL(to.url);
   const send = protocol === 'https:' ? httpsRequest : httpRequest;
   const { method } = exchange;
-  // Earlier versions parse some paths differently, but all versions agree on a fully encoded path.
   const [, query] = /(\?.*)$/s.exec(exchange.request.url ?? '') ?? [];
   const target = `${formatPath(exchange.segments)}${query ?? ''}`;
   return send({

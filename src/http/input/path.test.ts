@@ -33,9 +33,8 @@ test.each([
   [['db', '_design', 'x', 'a', '', 'b']],
   [['db', 'x', 'a', '']],
   [[]],
-])('the path of %j is read as that, whatever a plus means to the reader', (segments) => {
-  expect(parseTarget(formatPath(segments), 'space').segments).toEqual(segments);
-  expect(parseTarget(formatPath(segments), 'plus').segments).toEqual(segments);
+])('the path of %j is read as that', (segments) => {
+  expect(parseTarget(formatPath(segments)).segments).toEqual(segments);
 });
 
 test.each([

@@ -15,11 +15,8 @@ export interface Target {
   readonly query: string;
 }
 
-/**
- * @param plus the meaning of `+` after the first segment
- * @throws TercetError `bad_request`
- */
-export function parseTarget(url: string, plus: 'space' | 'plus' = 'space'): Target {
+/** @throws TercetError `bad_request` */
+export function parseTarget(url: string): Target {
   const origin = url.startsWith('/') ? url : withoutOrigin(url);
   const question = origin.indexOf('?');
   const path = question < 0 ? origin : origin.slice(0, question);
@@ -30,17 +27,13 @@ export function parseTarget(url: string, plus: 'space' | 'plus' = 'space'): Targ
   if (path.includes('//')) dropEmptyNames(segments);
   // Most paths have nothing to decode, so the array is rewritten only if necessary.
   if (!/[%+]/.test(path)) return { segments, query };
-  const decode = plus === 'space' ? decodeForm : decodePercent;
   return {
-    segments: segments.map((part, index) => (index === 0 ? decodePercent(part) : decode(part))),
+    segments: segments.map((part, index) => (index === 0 ? decodePercent(part) : decodeForm(part))),
     query,
   };
 }
 
-/**
- * Encodes a path so that every node reads it the same way, also an older one that takes `+` for a plus. An empty last name gets
- * a slash behind it.
- */
+/** The inverse of {@link parseTarget}. An empty last name gets a slash behind it. */
 export function formatPath(segments: readonly string[]): string {
   return `/${segments.map(encodeURIComponent).join('/')}${segments.at(-1) === '' ? '/' : ''}`;
 }

@@ -58,7 +58,7 @@ const rules = {
       silentMs > cutMsMin && answering.some((node) => node !== asked && node.health?.linked.includes(name));
     const cuts = answering.map(({ cluster, health, name }) => {
       // A node that has just returned is linked, and still counts as silent for a second.
-      const unheard = namesOf(cluster.silent_nodes ?? []).filter((peer) => !health?.linked.includes(peer));
+      const unheard = namesOf(cluster.silent_nodes).filter((peer) => !health?.linked.includes(peer));
       return some(
         answering.filter((node) => unheard.includes(node.name)),
         name,
@@ -104,12 +104,12 @@ const rules = {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
     return some(members.filter(({ lag_ms: lagMs }) => (lagMs ?? 0) > lagMsMax));
   },
-  leftBehind: ({ view: { left_behind: nodes = [] } }) => nodes.length > 0 && { nodes },
+  leftBehind: ({ view: { left_behind: nodes } }) => nodes.length > 0 && { nodes },
   copying: ({ answering, silent, view }) => {
-    const away = [...silent.flatMap(({ name, region }) => [name, region]), ...(view.left_behind ?? [])];
-    const behind = answering.flatMap(({ cluster: { links = [] }, name }) =>
+    const away = [...silent.flatMap(({ name, region }) => [name, region]), ...view.left_behind];
+    const behind = answering.flatMap(({ cluster: { links }, name }) =>
       links
-        .filter(({ from, lag_ms: lagMs = 0 }) => lagMs > lagMsMax && !away.includes(from))
+        .filter(({ from, lag_ms: lagMs }) => lagMs > lagMsMax && !away.includes(from))
         .map(({ error, from }) => ({ nodes: [name], other: error ? `${from} (${error})` : from })),
     );
     return behind[0];
@@ -193,11 +193,11 @@ function disks(code: DiskCode): Rule {
   return where(({ cluster }) => (cluster.disk_code ?? diskCodeInWords(cluster.disk ?? '')) === code);
 }
 
-function differing(of: (node: AnsweringNode) => string | undefined): Rule {
+function differing(of: (node: AnsweringNode) => string): Rule {
   return ({ answering }) =>
     new Set(answering.map(of)).size > 1 && {
       nodes: [],
-      other: answering.map((node) => `${node.name} ${of(node) ?? '?'}`).join(', '),
+      other: answering.map((node) => `${node.name} ${of(node)}`).join(', '),
     };
 }
 

@@ -1,19 +1,19 @@
-/** The status that each node tells, and whether that is well. Optional members are missing in earlier releases. */
+/** The status that each node tells, and whether that is well. */
 
 import type { DiskCode } from '../../errors.ts';
 
 /** The answer of `GET /_cluster`. */
 export interface ShownCluster {
   readonly node: string;
-  readonly version?: string;
-  readonly region_name?: string | null;
+  readonly version: string;
+  readonly region_name: string | null;
   /** Why the node is being filled, in a sentence that begins with "this node". */
-  readonly filling?: string | null;
+  readonly filling: string | null;
   /** Why no leader is elected, and what to do. */
-  readonly missing_votes?: string | null;
-  readonly left_behind?: readonly string[];
-  readonly silent_nodes?: readonly ShownSilence[];
-  readonly silent_regions?: readonly ShownSilence[];
+  readonly missing_votes: string | null;
+  readonly left_behind: readonly string[];
+  readonly silent_nodes: readonly ShownSilence[];
+  readonly silent_regions: readonly ShownSilence[];
   /** Null when the node is no member of the group. */
   readonly kind: string | null;
   /** Set when the node has been removed: the node that said so, and what to do. */
@@ -25,8 +25,8 @@ export interface ShownCluster {
     readonly nodes: readonly { readonly name: string; readonly url: string | null }[];
     readonly advice: string;
   } | null;
-  /** What is wrong with the node's disk. Undefined in answers of earlier versions. */
-  readonly disk?: string | null;
+  /** What is wrong with the node's disk. */
+  readonly disk: string | null;
   /** The code of that trouble. Nodes of 0.3.0 do not send it. */
   readonly disk_code?: DiskCode;
   readonly role: string;
@@ -53,7 +53,7 @@ export interface ShownCluster {
     >
   >;
   /** The number of those databases, also of those that `limit` left out. */
-  readonly acknowledgement_total?: number;
+  readonly acknowledgement_total: number;
   readonly commit: number;
   readonly applied: number;
   readonly nodes: readonly {
@@ -63,12 +63,12 @@ export interface ShownCluster {
     readonly lag_entries: number | null;
     readonly lag_ms: number | null;
   }[];
-  /** The group that leads the databases of the node's region. Null for a region of one node; undefined in earlier versions. */
-  readonly region?: ShownRegion | null;
-  /** `detour`: why the node copies from all regions nevertheless. Undefined in earlier versions. */
-  readonly topology?: { readonly name: string; readonly detour: string | null } | null;
-  /** From where the node copies multi-leader databases. Undefined in earlier versions. */
-  readonly links?: readonly ShownLink[];
+  /** The group that leads the databases of the node's region. Null for a region of one node. */
+  readonly region: ShownRegion | null;
+  /** `detour`: why the node copies from all regions nevertheless. */
+  readonly topology: { readonly name: string; readonly detour: string | null } | null;
+  /** From where the node copies multi-leader databases. */
+  readonly links: readonly ShownLink[];
 }
 
 interface ShownRegion {
@@ -91,9 +91,8 @@ export interface ShownSilence {
 export interface ShownLink {
   readonly from: string;
   readonly changes_pending: number | null;
-  /** Undefined in earlier versions, as `error` is. */
-  readonly lag_ms?: number;
-  readonly error?: string | null;
+  readonly lag_ms: number;
+  readonly error: string | null;
 }
 
 /** The answer of `GET /_cluster/nodes/{name}/removal`. */
@@ -133,6 +132,6 @@ export function regionsIn(seen: readonly SeenNode[]): readonly ShownRegion[] {
 /** Whether databases of every strategy take writes, and the regions reach each other. */
 export function isWell(seen: readonly SeenNode[]): boolean {
   const isLed = seen.some(({ cluster }) => cluster?.role === 'leader' && cluster.has_quorum === true);
-  const isApart = seen.some(({ cluster }) => cluster?.split || cluster?.silent_regions?.length);
+  const isApart = seen.some(({ cluster }) => cluster?.split || cluster?.silent_regions.length);
   return isLed && !isApart && regionsIn(seen).every(({ leader }) => leader !== null);
 }

@@ -26,6 +26,8 @@ function nodeOf(name: string, { health, silent, ...change }: Change): OverviewNo
     ...{ node: name, version: '1', kind: 'voter', removed: null, awaits_admission: false, split: null },
     ...{ role: name === 'n1' ? 'leader' : 'follower', term: 1, leader: 'n1', leader_choice: 'elected' },
     ...{ has_quorum: true, quorum: null, acknowledgement: {}, commit: 9, applied: 9, nodes: members },
+    ...{ region_name: null, region: null, topology: null, links: [], filling: null, missing_votes: null },
+    ...{ disk: null, left_behind: [], silent_nodes: [], silent_regions: [], acknowledgement_total: 0 },
     epochs: [{ term: 1, leader: 'n1#aa', first_index: 1 }],
     ...change,
   };
@@ -46,7 +48,7 @@ const ledger = { databases: 3, example: 'ledger' };
 const needing = (...needs: Health['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
 const notes = { health: { databases: { 'multi-leader': 1 } } };
-const behind = (from: string) => ({ links: [{ from, changes_pending: 5, lag_ms: 6_000 }] });
+const behind = (from: string) => ({ links: [{ from, changes_pending: 5, lag_ms: 6_000, error: null }] });
 const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
