@@ -303,8 +303,3 @@ export class PeerLink {
     if (state.kind !== 'connecting') for (const callback of this.#awaitingDial.splice(0)) callback(state);
   }
 }
-
-/** Whether the peer does not know this kind of request. A node also refuses requests for which it is too busy. */
-export function isOfEarlierRelease({ kind, message }: PeerRequestError): boolean {
-  return kind === 'refused' && message.includes('does not know requests of kind');
-}
