@@ -99,6 +99,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { core: grantEveryVote },
     profile: 'elections',
     seedsMax: 25,
+    seedFirst: 3,
   },
   'stale-read': {
     explanation: 'any node answers linearizable reads from what it has applied',
@@ -117,6 +118,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { core: commitByCountingAlone },
     profile: 'figure-8',
     seedsMax: 60,
+    seedFirst: 2,
   },
   'truncation-lost': {
     explanation: 'entries that were truncated from the log stay on the disk',
@@ -161,6 +163,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { keepsIdentity: true },
     profile: 'wipe',
     seedsMax: 10,
+    seedFirst: 2,
   },
   'both-disks-count': {
     explanation: "a node's new disk gets its vote while the lost one still counts",
@@ -176,6 +179,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { joiningStep: (step, _node, { role }) => (role.kind === 'leader' ? step : 'not_leader') },
     profile: 'regrow',
     seedsMax: 20,
+    seedFirst: 2,
   },
   'second-votes-alone': {
     explanation: 'a group grows from one voter to two, although a third node is on its way',
@@ -185,6 +189,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     },
     profile: 'grow',
     seedsMax: 20,
+    seedFirst: 3,
   },
   'pair-before-disk': {
     explanation: 'two nodes hear of their votes before the only voter has the change on its disk',
@@ -198,6 +203,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { core: hearNoLineage },
     profile: 'force',
     seedsMax: 5,
+    seedFirst: 2,
   },
   'replaced-state-counts': {
     explanation: 'reads use the applied state while the state of a forced membership replaces it',
@@ -231,6 +237,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
     canary: { startsCopies: true },
     profile: 'copies',
     seedsMax: 10,
+    seedFirst: 2,
   },
   'address-unheard': {
     explanation: 'nodes ignore the address that a peer reports',

@@ -11,6 +11,8 @@ interface PlantedDeviceBug {
   readonly explanation: string;
   /** The checker that must find it. */
   readonly checker: string;
+  /** The first seed to try, so that tests do not have to search for a rare moment. Default 1. */
+  readonly seedFirst?: number;
   readonly canary: Partial<DeviceCore>;
 }
 
@@ -40,6 +42,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
       stepPace: (pace, event) =>
         stepPace(pace, event.kind === 'ended' && pace.running === 'push' ? { kind: 'ended' } : event),
     },
+    seedFirst: 2,
   },
   'later-edit-taken': {
     explanation: "a node's answer also counts for edits that were made after the offer",

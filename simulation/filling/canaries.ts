@@ -37,11 +37,13 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
     explanation: 'a node that restarts while it is being filled takes its disk for a whole one',
     canary: { firstStage: (facts) => firstStage({ ...facts, stored: undefined }) },
     checker: 'wholeness',
+    seedFirst: 28,
   },
   'whole-without-copy': {
     explanation: "a node is whole at the end of the cluster's log, with empty multi-leader databases",
     canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, hasPulledDatabases: false }) },
     checker: 'wholeness',
+    seedFirst: 5,
   },
   'silent-region-ignored': {
     explanation: 'an emptied node that does not reach its region copies from another one, and goes on alone',
@@ -53,26 +55,31 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
         }),
     },
     checker: 'majority',
+    seedFirst: 27,
   },
   'writes-while-entering': {
     explanation: "a node takes writes with its one disk while it fetches its region's state",
     canary: { gapOf: (facts, use) => gapOf({ ...facts, place: 'alone' }, use) },
     checker: 'majority',
+    seedFirst: 3,
   },
   'emptied-twice': {
     explanation: 'an emptied node of a region takes writes at once, and loses them with its next disk',
     canary: { gapOf: (facts, use) => (use === 'write' ? undefined : gapOf(facts, use)) },
     checker: 'durability',
+    seedFirst: 6,
   },
   'waits-inside-region': {
     explanation: 'the state of its region does not make a node whole',
     canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, isRegionCurrent: false }) },
     checker: 'liveness',
+    seedFirst: 3,
   },
   'answers-while-moving': {
     explanation: 'a node answers from the replica of its region before its own documents are in it',
     canary: { gapOf: (facts, use) => gapOf({ ...facts, isMovingIn: false }, use) },
     checker: 'wholeness',
+    seedFirst: 4,
   },
   'empty-founder': {
     explanation: 'a node founds the group of its region before it is filled',
@@ -107,6 +114,7 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
       },
     },
     checker: 'drops',
+    seedFirst: 36,
   },
   'confirms-too-much': {
     explanation: 'a read barrier also confirms writes that came after it began',
@@ -118,6 +126,7 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
       },
     },
     checker: 'drops',
+    seedFirst: 5,
   },
   'state-deletes-all': {
     explanation: 'a fetched state deletes the databases that it lacks, whatever they have',

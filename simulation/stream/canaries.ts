@@ -4,6 +4,8 @@ interface PlantedStreamBug {
   readonly explanation: string;
   /** The checker that must find it. */
   readonly checker: string;
+  /** The first seed to try, so that tests do not have to search for a rare moment. Default 1. */
+  readonly seedFirst?: number;
 }
 
 export const streamBugs = {
@@ -18,6 +20,7 @@ export const streamBugs = {
   'replica-unannounced': {
     explanation: 'the reader is not told that a replica was created or replaced',
     checker: 'equality',
+    seedFirst: 2,
   },
   'checkpoint-outlives-replica': {
     explanation: 'an emptied replica keeps its checkpoints',
@@ -30,6 +33,7 @@ export const streamBugs = {
   'forgetting-unnoticed': {
     explanation: 'the source goes on from a place that its disk has forgotten and given again',
     checker: 'claims',
+    seedFirst: 5,
   },
   'one-write-at-a-time': {
     explanation: 'a batch waits for the batches of other databases',

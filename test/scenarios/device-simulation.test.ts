@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { deviceBugs } from '../../simulation/device/canaries.ts';
 import { runDevices } from '../../simulation/device/run.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 const run = (seed: number, bug?: string) => runDevices({ seed, nodes: nodesOfSeed(seed), seconds: 2, bug });
 const seeds = (length: number) => Array.from({ length }, (_, at) => at + 1);
@@ -15,10 +16,9 @@ describe('simulation of devices', () => {
     expect(run(2).world.trace.fingerprint()).toBe(run(2).world.trace.fingerprint());
   });
 
-  it.each(Object.entries(deviceBugs))('catches the planted bug %s', (name, { checker, explanation }) => {
-    const isCaught = seeds(100).some((seed) =>
-      run(seed, name).failure?.violations.some((found) => found.checker === checker),
+  it.each(Object.entries(deviceBugs))('catches the planted bug %s', (name, bug) => {
+    expectCaught({ ...bug, seedsMax: 100 }, (seed) =>
+      run(seed, name).failure?.violations.some(({ checker }) => checker === bug.checker),
     );
-    expect(isCaught, explanation).toBe(true);
   });
 });

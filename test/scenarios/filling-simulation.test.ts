@@ -3,9 +3,10 @@ import { type Decisions, fillingBugs, productionDecisions } from '../../simulati
 import { fillingProfile, runFilling } from '../../simulation/filling/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 10;
-const seedsFrom = (first: number) => Array.from({ length: 60 }, (_, at) => first + at);
+const seeds = Array.from({ length: 60 }, (_, at) => at + 1);
 
 function runSeed(seed: number, canary: Partial<Decisions> = {}) {
   return runFilling({
@@ -18,7 +19,7 @@ function runSeed(seed: number, canary: Partial<Decisions> = {}) {
 
 describe('simulation of nodes that are emptied, join and move while databases are dropped', () => {
   it('keeps every promise', () => {
-    for (const seed of seedsFrom(1)) {
+    for (const seed of seeds) {
       const command = { seed, seconds, profile: fillingProfile, nodes: nodesOfSeed(seed), canary: undefined };
       expect(
         renderFailure({ result: runSeed(seed), command, commit: 'this', traceLines: 30 }),
@@ -30,12 +31,9 @@ describe('simulation of nodes that are emptied, join and move while databases ar
     expect(runSeed(3).world.trace.fingerprint()).toBe(runSeed(3).world.trace.fingerprint());
   });
 
-  it.each(Object.entries(fillingBugs))(
-    'catches the planted bug %s',
-    (_name, { canary, checker, explanation, seedFirst = 1 }) => {
-      const isCaught = (seed: number) =>
-        runSeed(seed, canary).failure?.violations.some((found) => found.checker === checker);
-      expect(seedsFrom(seedFirst).some(isCaught), explanation).toBe(true);
-    },
-  );
+  it.each(Object.entries(fillingBugs))('catches the planted bug %s', (_name, bug) => {
+    expectCaught({ ...bug, seedsMax: seeds.length }, (seed) =>
+      runSeed(seed, bug.canary).failure?.violations.some(({ checker }) => checker === bug.checker),
+    );
+  });
 });

@@ -9,6 +9,7 @@ import { leaderlessProfileNamed, leaderlessProfileNames } from '../../simulation
 import { type LeaderlessRunResult, runLeaderless } from '../../simulation/leaderless/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 const secondsShort = 3;
 
@@ -101,12 +102,9 @@ it('owners are destroyed, replaced by others that are filled, and taken in again
 
 describe('simulation without a leader: a planted bug is caught', () => {
   it.each(Object.entries(leaderlessBugs))('%s, within its number of seeds', (_name, bug) => {
-    const first = bug.seedFirst ?? 1;
-    let caughtBy: number | undefined;
-    for (let seed = first; seed < first + bug.seedsMax && caughtBy === undefined; seed += 1) {
+    expectCaught(bug, (seed) => {
       const chosen = { seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: bug.profile };
-      if (runChosen(chosen, bug).failure !== undefined) caughtBy = seed;
-    }
-    expect(caughtBy, `${bug.explanation}: not caught from seed ${first} on`).toBeDefined();
+      return runChosen(chosen, bug).failure !== undefined;
+    });
   });
 });

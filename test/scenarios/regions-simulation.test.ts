@@ -5,6 +5,7 @@ import { regionsProfileNamed, regionsProfileNames } from '../../simulation/regio
 import { type RegionsRunResult, runRegions } from '../../simulation/regions/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 3;
 
@@ -54,11 +55,6 @@ describe('simulation with a leader in each region', () => {
 
 describe('simulation with a leader in each region: a planted bug is caught', () => {
   it.each(Object.entries(regionsBugs))('%s, within its number of seeds', (_name, bug) => {
-    const first = bug.seedFirst ?? 1;
-    const seeds = Array.from({ length: bug.seedsMax }, (_, index) => first + index);
-    const caughtBy = seeds.find(
-      (seed) => runChosen({ seed, profile: bug.profile }, bug).failure !== undefined,
-    );
-    expect(caughtBy, `${bug.explanation}: not caught from seed ${first} on`).toBeDefined();
+    expectCaught(bug, (seed) => runChosen({ seed, profile: bug.profile }, bug).failure !== undefined);
   });
 });

@@ -5,6 +5,7 @@ import { secondsDefault } from '../../simulation/options.ts';
 import { profileNamed } from '../../simulation/profiles.ts';
 import { type FailureReport, renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed, type RunResult, run } from '../../simulation/run.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 const seedsInAll = 60;
 const seedsInOne = 5;
@@ -114,15 +115,9 @@ describe('simulation: one seed is one run', () => {
 
 describe('simulation: a planted bug is caught', () => {
   it.each(Object.entries(plantedBugs))('%s, within its number of seeds', (_name, bug) => {
-    let caughtBy: number | undefined;
-    const { seedFirst = 1, seedsMax } = bug;
-    for (let seed = seedFirst; seed < seedFirst + seedsMax && caughtBy === undefined; seed += 1) {
+    expectCaught(bug, (seed) => {
       const chosen = { seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile: bug.profile };
-      if (runChosen(chosen, bug).failure !== undefined) caughtBy = seed;
-    }
-    expect(
-      caughtBy,
-      `${bug.explanation}: not caught by ${seedsMax} seeds from ${seedFirst} on`,
-    ).toBeDefined();
+      return runChosen(chosen, bug).failure !== undefined;
+    });
   });
 });

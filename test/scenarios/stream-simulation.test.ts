@@ -3,6 +3,7 @@ import { nodesOfSeed } from '../../simulation/run.ts';
 import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
 import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
 import type { Topology } from '../../src/config.ts';
+import { expectCaught } from './planted-bugs.ts';
 
 function run(seed: number, topology: Topology, bug?: StreamBug) {
   return runStream({ seed, nodes: nodesOfSeed(seed), seconds: 3, topology, bug });
@@ -19,10 +20,11 @@ describe('simulation of the stream between leaders', () => {
     expect(run(2, 'all').world.trace.fingerprint()).toBe(run(2, 'all').world.trace.fingerprint());
   });
 
-  it.each(Object.entries(streamBugs))('catches the planted bug %s', (name, { checker, explanation }) => {
-    const isCaught = seeds(30).some((seed) =>
-      run(seed, 'ring', streamBugNamed(name)).failure?.violations.some((found) => found.checker === checker),
+  it.each(Object.entries(streamBugs))('catches the planted bug %s', (name, bug) => {
+    expectCaught({ ...bug, seedsMax: 30 }, (seed) =>
+      run(seed, 'ring', streamBugNamed(name)).failure?.violations.some(
+        ({ checker }) => checker === bug.checker,
+      ),
     );
-    expect(isCaught, explanation).toBe(true);
   });
 });
