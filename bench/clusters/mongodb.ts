@@ -37,13 +37,13 @@ export function mongoReplicaSet(): ClusterSystem {
 /** Takes one step; gives the primary once the two others follow it. */
 async function prepare(addresses: readonly Address[]): Promise<Address | undefined> {
   const states = await Promise.all(addresses.map((address) => askMongoAdmin(address, { hello: 1 })));
-  const primary = addresses.find((_, at) => states[at]!.isWritablePrimary);
-  const secondaries = states.filter(({ secondary }) => secondary).length;
+  const leader = addresses.find((_, at) => states[at]!.isWritablePrimary);
+  const followers = states.filter((state) => state.secondary).length;
   if (states[0]!.setName === undefined) {
     const members = addresses.map(({ host, port }, _id) => ({ _id, host: `${host}:${port}` }));
     await askMongoAdmin(addresses[0]!, { replSetInitiate: { _id: setName, members } });
   }
   // A new set would wait ten seconds for its first election.
-  if (secondaries === addresses.length) await askMongoAdmin(addresses[0]!, { replSetStepUp: 1 });
-  return secondaries === addresses.length - 1 ? primary : undefined;
+  if (followers === addresses.length) await askMongoAdmin(addresses[0]!, { replSetStepUp: 1 });
+  return followers === addresses.length - 1 ? leader : undefined;
 }
