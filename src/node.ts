@@ -22,7 +22,6 @@ import { openStage } from './cluster/wholeness/stage.ts';
 import { Pages } from './collaborate/pages.ts';
 import type { OpenOptions } from './config.ts';
 import { type NodeSettings, resolveOptions } from './config.ts';
-import type { Databases } from './database/databases.ts';
 import { DocumentRepair } from './database/repair/document-repair.ts';
 import { NodeFunctions } from './functions/node-functions.ts';
 import { isWildcard, listen } from './http/listening.ts';
@@ -55,6 +54,7 @@ import { checkNodeVersion } from './version.ts';
 import { createNodeAccess, createUserDatabases, requireWriter } from './wiring/access.ts';
 import { clusterRules } from './wiring/cluster.ts';
 import { createDatabases, followPlace, identify, loadDatabases, openStore } from './wiring/disk.ts';
+import type { Databases } from './wiring/embedded.ts';
 import { createNodeApp } from './wiring/http.ts';
 import { linkToPeers } from './wiring/links.ts';
 import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
@@ -62,9 +62,8 @@ import { embeddedDatabases, openGuards } from './wiring/wholeness.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export { type LogLevel, type NodeOptions, type OpenOptions, OptionsError } from './config.ts';
-export type { Database } from './database/database.ts';
-export type { Databases } from './database/databases.ts';
 export { DataDirectoryError } from './store/data-directory.ts';
+export type { Database, Databases } from './wiring/embedded.ts';
 
 /** A running node. */
 export interface TercetNode {

@@ -1,0 +1,54 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { openNode } from '../node.ts';
+import { openTestCluster } from '../testing.ts';
+
+const edit = { id: 'a', base: undefined, deleted: false, body: Buffer.from('{"n":1}'), attachments: [] };
+
+async function openAlone() {
+  const node = await openNode({ memory: true, listen: false, logLevel: 'silent' });
+  onTestFinished(() => node.close());
+  return node;
+}
+
+it('a program makes, writes, reads, follows and deletes a database of its own', async () => {
+  const { databases, fetch } = await openAlone();
+  const updates: string[] = [];
+  databases.onUpdate(({ kind, name }) => name === 'notes' && updates.push(kind));
+  const notes = await databases.create('notes');
+  await expect(databases.create('notes')).rejects.toMatchObject({ code: 'file_exists' });
+  expect([databases.has('notes'), databases.names().includes(notes.name)]).toEqual([true, true]);
+
+  expect(await notes.edit([edit])).toMatchObject([{ kind: 'written', id: 'a' }]);
+  expect(await notes.edit([edit])).toMatchObject([{ kind: 'failed', error: { code: 'conflict' } }]);
+  expect(await (await fetch('/notes/a')).json()).toMatchObject({ n: 1 });
+  expect(databases.get('notes').read('a')).toMatchObject({ kind: 'found', document: { id: 'a' } });
+  expect(await notes.info()).toMatchObject({ documentCount: 1 });
+  const rows = [];
+  for await (const chunk of notes.allDocuments({})) rows.push(...chunk);
+  for await (const batch of notes.changes({ since: '0', style: 'main_only' })) rows.push(...batch.rows);
+  expect(rows).toMatchObject([{ id: 'a' }, { id: 'a' }]);
+
+  await databases.delete('notes');
+  expect(() => databases.get('notes')).toThrow(expect.objectContaining({ code: 'not_found' }));
+  expect(updates).toEqual(['created', 'updated', 'deleted']);
+});
+
+it('the deprecated members work', async () => {
+  const { databases } = await openAlone();
+  const notes = await databases.create('notes');
+  await notes.edit([{ ...edit, user: 'anna' }], {});
+  expect(await notes.submit((turn) => turn.lastSequence)).toBe(notes.place);
+  await databases.setAside('notes', 'old');
+  expect(databases.get('old').documentCount()).toBe(1);
+  expect(databases.count).toBe(databases.names().length);
+});
+
+it('a follower refuses an edit, and no node deletes a database of the cluster alone', async () => {
+  const { close, nodes } = await openTestCluster();
+  onTestFinished(close);
+  const [leader, follower] = [nodes[0]!, nodes[1]!];
+  await leader.fetch('/ledger?strategy=single-leader', { method: 'PUT' });
+  await expect.poll(() => follower.databases.has('ledger')).toBe(true);
+  await expect(follower.databases.get('ledger').edit([edit])).rejects.toMatchObject({ code: 'not_leader' });
+  await expect(leader.databases.delete('ledger')).rejects.toMatchObject({ code: 'not_found' });
+});

@@ -1,0 +1,157 @@
+/**
+ * The types of `node.databases`. The objects behind them are the engine's own, but a new member of the engine does not appear here.
+ * The deprecated members are the rest of the engine that released programs can reach, so they have to keep working.
+ */
+
+import type { Database as EngineDatabase } from '../database/database.ts';
+import type { Databases as EngineDatabases } from '../database/databases.ts';
+import type {
+  AllDocumentsQuery,
+  AllDocumentsRow,
+  ChangesBatch,
+  ChangesQuery,
+  DatabaseInfo,
+  EditOutcome,
+  KeptAttachment,
+  ReadOptions,
+  ReadOutcome,
+} from '../database/model.ts';
+import type { Revision } from '../document/graph/revision.ts';
+
+/** The databases on this node's disk. No rights are checked. An error has a `code` from the table in docs/reference.md. */
+export interface Databases extends DeprecatedOfDatabases {
+  /** In byte order. */
+  names(): readonly string[];
+  has(name: string): boolean;
+  /** @throws `not_found`; `service_unavailable` while the node has only a part of the database */
+  get(name: string): Database;
+  /** Makes a multi-leader database that belongs to this node alone. @throws `illegal_database_name`, `file_exists` */
+  create(name: string): Promise<Database>;
+  /** @deprecated The options are the engine's. `connect(node).createDatabase` chooses a strategy. */
+  create(...all: Parameters<EngineDatabases['create']>): Promise<Database>;
+  /** Deletes a database that belongs to this node alone. @throws `not_found`, also for a database of the cluster */
+  delete(name: string): Promise<void>;
+  /** Calls back for every created, changed or deleted database. The returned function stops that. */
+  onUpdate(listener: (update: DatabaseUpdate) => void): () => void;
+}
+
+/** This node's replica of a database. Reads ask no other node, so they may lack writes that are already acknowledged. */
+export interface Database extends DeprecatedOfDatabase {
+  readonly name: string;
+  info(): Promise<DatabaseInfo>;
+  read(id: string, options?: ReadOptions): ReadOutcome;
+  /** Rows in the order of their ids, in chunks, from one snapshot. */
+  allDocuments(query: AllDocumentsQuery): AsyncIterable<readonly AllDocumentsRow[]>;
+  /** The changes feed, in batches. @throws `bad_request` for a `since` that is no token */
+  changes(query: ChangesQuery): AsyncIterable<ChangesBatch>;
+  /** Resolves once the edits are durable, with outcomes in their order. @throws `not_leader` at a follower */
+  edit(edits: readonly Edit[]): Promise<EditOutcome[]>;
+  /** @deprecated The options, and the other fields of an edit, are the engine's. `connect(node)` has options for writes. */
+  edit(...all: Parameters<EngineDatabase['edit']>): Promise<EditOutcome[]>;
+}
+
+interface DatabaseUpdate {
+  readonly name: string;
+  readonly kind: 'created' | 'updated' | 'deleted';
+}
+
+interface Edit {
+  readonly id: string;
+  /** The revision that the edit replaces. Undefined for a new or deleted document. */
+  readonly base: Revision | undefined;
+  readonly deleted: boolean;
+  /** A JSON object in UTF-8, with sorted names and without spaces, `_id` or `_rev`. The node does not check it. */
+  readonly body: Uint8Array;
+  /** The attachments of `base` that the new revision keeps. */
+  readonly attachments: readonly KeptAttachment[];
+}
+
+interface DeprecatedOfDatabases {
+  /** @deprecated */ close: EngineDatabases['close'];
+  /** @deprecated */ configure: EngineDatabases['configure'];
+  /** @deprecated */ readonly count: EngineDatabases['count'];
+  /** @deprecated */ drop: EngineDatabases['drop'];
+  /** @deprecated */ exchange: EngineDatabases['exchange'];
+  /** @deprecated */ exchanged: EngineDatabases['exchanged'];
+  /** @deprecated */ follow: EngineDatabases['follow'];
+  /** @deprecated */ readonly isExchanging: EngineDatabases['isExchanging'];
+  /** @deprecated */ limitSizes: EngineDatabases['limitSizes'];
+  /** @deprecated */ load: EngineDatabases['load'];
+  /** @deprecated */ nameOf: EngineDatabases['nameOf'];
+  /** @deprecated */ numberOf: EngineDatabases['numberOf'];
+  /** @deprecated */ onCommit: EngineDatabases['onCommit'];
+  /** @deprecated */ open: EngineDatabases['open'];
+  /** @deprecated */ replication: EngineDatabases['replication'];
+  /** @deprecated */ reserve: EngineDatabases['reserve'];
+  /** @deprecated */ setAside: EngineDatabases['setAside'];
+  /** @deprecated */ sweepLater: EngineDatabases['sweepLater'];
+}
+
+interface DeprecatedOfDatabase {
+  /** @deprecated */ allDocumentsByIds: EngineDatabase['allDocumentsByIds'];
+  /** @deprecated */ applySettings: EngineDatabase['applySettings'];
+  /** @deprecated */ readonly blobs: EngineDatabase['blobs'];
+  /** @deprecated */ readonly bytesMax: EngineDatabase['bytesMax'];
+  /** @deprecated */ changesAfter: EngineDatabase['changesAfter'];
+  /** @deprecated */ compact: EngineDatabase['compact'];
+  /** @deprecated */ compactAll: EngineDatabase['compactAll'];
+  /** @deprecated */ conflicts: EngineDatabase['conflicts'];
+  /** @deprecated */ conflictsSettled: EngineDatabase['conflictsSettled'];
+  /** @deprecated */ countRevisions: EngineDatabase['countRevisions'];
+  /** @deprecated */ currentSequence: EngineDatabase['currentSequence'];
+  /** @deprecated */ deleteLocal: EngineDatabase['deleteLocal'];
+  /** @deprecated */ readonly designChanges: EngineDatabase['designChanges'];
+  /** @deprecated */ documentCount: EngineDatabase['documentCount'];
+  /** @deprecated */ ensureFullCommit: EngineDatabase['ensureFullCommit'];
+  /** @deprecated */ explainConflict: EngineDatabase['explainConflict'];
+  /** @deprecated */ hasAll: EngineDatabase['hasAll'];
+  /** @deprecated */ hasCaughtUpWith: EngineDatabase['hasCaughtUpWith'];
+  /** @deprecated */ readonly hasConflictList: EngineDatabase['hasConflictList'];
+  /** @deprecated */ hasReached: EngineDatabase['hasReached'];
+  /** @deprecated */ readonly hasValidation: EngineDatabase['hasValidation'];
+  /** @deprecated */ history: EngineDatabase['history'];
+  /** @deprecated */ holdCompaction: EngineDatabase['holdCompaction'];
+  /** @deprecated */ readonly inTurn: EngineDatabase['inTurn'];
+  /** @deprecated */ readonly incarnation: EngineDatabase['incarnation'];
+  /** @deprecated */ indexFeed: EngineDatabase['indexFeed'];
+  /** @deprecated */ indexedNow: EngineDatabase['indexedNow'];
+  /** @deprecated */ insert: EngineDatabase['insert'];
+  /** @deprecated */ readonly lastEntry: EngineDatabase['lastEntry'];
+  /** @deprecated */ readonly leaderless: EngineDatabase['leaderless'];
+  /** @deprecated */ localDocuments: EngineDatabase['localDocuments'];
+  /** @deprecated */ mayHaveChangedSince: EngineDatabase['mayHaveChangedSince'];
+  /** @deprecated */ readonly mending: EngineDatabase['mending'];
+  /** @deprecated */ openConflicts: EngineDatabase['openConflicts'];
+  /** @deprecated */ openRevisions: EngineDatabase['openRevisions'];
+  /** @deprecated */ readonly place: EngineDatabase['place'];
+  /** @deprecated */ preview: EngineDatabase['preview'];
+  /** @deprecated */ purge: EngineDatabase['purge'];
+  /** @deprecated */ purgeRecords: EngineDatabase['purgeRecords'];
+  /** @deprecated */ purgedInfosLimit: EngineDatabase['purgedInfosLimit'];
+  /** @deprecated */ readBlob: EngineDatabase['readBlob'];
+  /** @deprecated */ readLocal: EngineDatabase['readLocal'];
+  /** @deprecated */ readOpenRevisions: EngineDatabase['readOpenRevisions'];
+  /** @deprecated */ readSynced: EngineDatabase['readSynced'];
+  /** @deprecated */ readThrough: EngineDatabase['readThrough'];
+  /** @deprecated */ readable: EngineDatabase['readable'];
+  /** @deprecated */ refusalOf: EngineDatabase['refusalOf'];
+  /** @deprecated */ replaceLocal: EngineDatabase['replaceLocal'];
+  /** @deprecated */ resolver: EngineDatabase['resolver'];
+  /** @deprecated */ retire: EngineDatabase['retire'];
+  /** @deprecated */ revisionsDifference: EngineDatabase['revisionsDifference'];
+  /** @deprecated */ revisionsLimit: EngineDatabase['revisionsLimit'];
+  /** @deprecated */ security: EngineDatabase['security'];
+  /** @deprecated */ setPurgedInfosLimit: EngineDatabase['setPurgedInfosLimit'];
+  /** @deprecated */ setResolver: EngineDatabase['setResolver'];
+  /** @deprecated */ setRevisionsLimit: EngineDatabase['setRevisionsLimit'];
+  /** @deprecated */ setSecurity: EngineDatabase['setSecurity'];
+  /** @deprecated */ settleConflicts: EngineDatabase['settleConflicts'];
+  /** @deprecated */ showConflict: EngineDatabase['showConflict'];
+  /** @deprecated */ snapshot: EngineDatabase['snapshot'];
+  /** @deprecated */ storeBlob: EngineDatabase['storeBlob'];
+  /** @deprecated */ submit: EngineDatabase['submit'];
+  /** @deprecated */ tombstoneCount: EngineDatabase['tombstoneCount'];
+  /** @deprecated */ transact: EngineDatabase['transact'];
+  /** @deprecated */ visibleMark: EngineDatabase['visibleMark'];
+  /** @deprecated */ writeLocal: EngineDatabase['writeLocal'];
+}
