@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
+import { publint } from 'publint';
+import { formatMessage } from 'publint/utils';
+import { afterAll, assert, beforeAll, describe, expect, it } from 'vitest';
 import { makeSample } from './end-to-end/sample.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -84,10 +87,28 @@ async function install(what: string, folder: string): Promise<string> {
   return folder;
 }
 
+/** It also uses deprecated members of `node.databases`, whose callbacks must get their types. */
+const programOfAllEntries = `
+import type { Database, Databases } from 'tercet';
+export * as client from 'tercet/client';
+export * as device from 'tercet/device';
+export * as react from 'tercet/react';
+export * as testing from 'tercet/testing';
+export * as text from 'tercet/text';
+
+export async function use(databases: Databases): Promise<number> {
+  const replication = databases.replication('notes');
+  const copy: Database = await databases.create('copy', { incarnation: 'i', replication });
+  const edit = { id: 'a', base: undefined, deleted: false, body: new Uint8Array(), attachments: [] };
+  await copy.edit([{ ...edit, user: 'anna' }], { onReceipt: (receipt) => receipt.durableOn });
+  return copy.preview((turn) => turn.lastSequence);
+}`;
+
 describe('the published package', () => {
   let directory: string;
   let manifest: PackageManifest;
   let paths: readonly string[];
+  let archive: Uint8Array<ArrayBuffer>;
   /** Where it was installed, by what npm was given. */
   let installed: Readonly<Record<'tarball' | 'git', string>>;
 
@@ -106,7 +127,9 @@ describe('the published package', () => {
       readonly files: readonly { readonly path: string }[];
     }[];
     paths = (packed?.files ?? []).map((file) => file.path);
-    const tarball = await install(join(directory, packed?.filename ?? ''), join(directory, 'tarball'));
+    const file = join(directory, packed?.filename ?? '');
+    archive = new Uint8Array(await readFile(file));
+    const tarball = await install(file, join(directory, 'tarball'));
     installed = { git, tarball };
   }, 300_000);
 
@@ -119,6 +142,45 @@ describe('the published package', () => {
     const named = [...entries, ...Object.values(manifest.bin)].map((path) => path.replace(/^\.\//, ''));
     expect(named.filter((path) => !paths.includes(path))).toEqual([]);
   });
+
+  it('gives publint nothing to say', async () => {
+    const { messages, pkg } = await publint({ pack: { tarball: archive.buffer } });
+    expect(messages.map((message) => formatMessage(message, pkg, { color: false }))).toEqual([]);
+  });
+
+  it('has the right types for each entry under each module resolution', async () => {
+    const result = await checkPackage(createPackageFromTarballData(archive));
+    assert(result.types, 'the package has no types');
+    expect(Object.keys(result.entrypoints)).toEqual(Object.keys(manifest.exports));
+    // The package has only ES modules. The checker assumes that Node cannot require those, but Node 20.19 can: see the next test.
+    expect(result.problems.filter(({ kind }) => kind !== 'CJSResolvesToESM')).toEqual([]);
+  }, 60_000);
+
+  it('can be required from CommonJS', async () => {
+    // React is an optional peer, which is not installed here.
+    const entries = ['', '/client', '/device', '/text', '/testing'].map(
+      (path) => `require('tercet${path}');`,
+    );
+    const program = `${entries.join('')} console.log(typeof require('tercet').openNode)`;
+    const { stdout } = await execute(process.execPath, ['-e', program], { cwd: installed.tarball });
+    expect(stdout.trim()).toBe('function');
+  });
+
+  it.each([
+    ['nodenext', 'mts'],
+    ['nodenext', 'cts'],
+    ['preserve', 'ts'],
+  ])(
+    'compiles with module %s in a .%s file, with no other types than those of Node',
+    async (module, ending) => {
+      const cwd = installed.tarball;
+      await writeFile(join(cwd, `program.${ending}`), programOfAllEntries);
+      const types = ['--types', 'node', '--typeRoots', join(root, 'node_modules/@types')];
+      const flags = ['--noEmit', '--strict', '--module', module, ...types, `program.${ending}`];
+      await execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), ...flags], { cwd });
+    },
+    60_000,
+  );
 
   it('holds its licences, notice, readmes and console', () => {
     expect(paths).toEqual(
