@@ -1,28 +1,23 @@
-/**
- * Takes a call to a node that answers: tries the addresses in turn, repeats what is safe to repeat, and keeps the deadline.
- *
- * 1. A write that may have arrived is sent again only if a repeat counts once.
- * 2. After such a write no error says `did_not_happen`, except a conflict that a single leader reports: it would know the
- *    earlier write by its key.
- */
+/** The calls of a client: their deadlines, idempotency keys and session. failover.ts takes each one to a node that answers. */
 
+import { ConflictError, hasStatus, isFinal, NoAnswerError, refusal } from './client-errors.ts';
 import {
-  ConflictError,
-  hasStatus,
-  isNowhere,
-  isPassing,
-  NoAnswerError,
-  RequestError,
-  refusal,
-} from './client-errors.ts';
+  type Errand,
+  failOver,
+  type Reader,
+  type Route,
+  textOf,
+  type WholeReader,
+  whole,
+} from './failover.ts';
 import { errorOf, type HttpRequests, isInPage, type RequestOptions } from './http-requests.ts';
 import { databasePath } from './paths.ts';
 import { randomHex } from './random-names.ts';
 import { Session } from './session.ts';
 import type { Call, ClientOptions } from './shapes.ts';
-import { backOffMs, pause, type TimeLeft, within } from './waiting.ts';
+import type { TimeLeft } from './waiting.ts';
 
-export interface Asking extends Call, Pick<RequestOptions, 'headers'> {
+export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers'> {
   /** A value, or its JSON. */
   readonly body?: object | string | undefined;
   /** Default: POST with a body, GET without one. */
@@ -33,19 +28,12 @@ export interface Asking extends Call, Pick<RequestOptions, 'headers'> {
   /** Read for each attempt, so a list that changes it goes on where it broke. */
   readonly query?: RequestOptions['query'];
   readonly upload?: { readonly bytes: number; content(): RequestOptions['content'] };
-  /** How a write bears a repeat: through its key, by its nature, or not at all. Undefined for reads. */
-  readonly write?: 'keyed' | 'idempotent' | 'once';
   readonly idempotencyKey?: string | undefined;
   /** The node may answer although it is behind the session. */
   readonly mayBeOld?: boolean;
   /** The deadline is for each sign of life, not for the whole answer. */
   readonly isLong?: boolean;
-  /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
-  mayHaveArrived?: boolean | undefined;
 }
-
-/** Turns the body of an answer into items. A SyntaxError means that the body was cut short. */
-type Reader<Item> = (chunks: AsyncIterable<Uint8Array>, response: Response) => AsyncIterable<Item>;
 
 /** Nodes ignore some wishes that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
 export const strategyFor = {
@@ -65,12 +53,11 @@ const firstRoundsMax = 3;
 export class Calls {
   readonly session: Session;
   readonly options: ClientOptions;
-  readonly #addresses: readonly HttpRequests[];
-  #at = 0;
+  readonly #addresses: HttpRequests[];
   #wasAnswered = false;
   #knowsKeys: boolean | undefined;
 
-  constructor(addresses: readonly HttpRequests[], options: ClientOptions) {
+  constructor(addresses: HttpRequests[], options: ClientOptions) {
     this.#addresses = addresses;
     this.options = options;
     this.session = new Session(options.session);
@@ -108,9 +95,7 @@ export class Calls {
 
   json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
     return this.whole(asking, async (chunks, response) => {
-      let text = '';
-      for await (const line of linesOf(chunks)) text += line;
-      const answer = this.parse<Answer>(text);
+      const answer = this.parse<Answer>(await textOf(chunks));
       onAnswer?.(answer, response);
       return answer;
     });
@@ -127,97 +112,54 @@ export class Calls {
     return (await this.json<{ strategy: string }>(asking)).strategy;
   }
 
-  async whole<Result>(
-    asking: Asking,
-    read: (...answer: Parameters<Reader<Result>>) => Promise<Result>,
-  ): Promise<Result> {
-    let result: Result;
-    const results = this.items(asking, async function* (chunks, response) {
-      yield await read(chunks, response);
-    });
-    for await (const only of results) result = only;
-    return result!;
+  whole<Result>(asking: Asking, read: WholeReader<Result>): Promise<Result> {
+    return whole((reader) => this.items(asking, reader), read);
   }
 
   /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. */
   async *items<Item>(asking: Asking, read: Reader<Item>): AsyncGenerator<Item> {
-    const { body, database, signal, upload, write } = asking;
-    const addresses = this.#addresses;
+    const { body, database, isLong, upload, write } = asking;
     const path = (database === undefined ? '' : databasePath(database)) + (asking.path ?? '');
-    const text = typeof body === 'object' ? this.stringify(body) : body;
-    const uploadMs = (upload?.bytes ?? text?.length ?? 0) / bytesPerMs;
+    const content = typeof body === 'object' ? this.stringify(body) : body;
+    const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
     let left = this.begin(asking, uploadMs);
-    const headers = { ...(text && { 'content-type': 'application/json' }), ...asking.headers };
+    const headers = { ...(content && { 'content-type': 'application/json' }), ...asking.headers };
     if (write === 'keyed') Object.assign(headers, await this.#keyHeader(asking, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
     let patienceMs = write === 'once' ? Infinity : this.deadlineMs(asking) / 4 + uploadMs;
-    let failure: unknown;
-
-    for (let failures = 0; left().deadlineMs > 0; ) {
-      signal?.throwIfAborted();
-      const at = this.#at;
-      const attempt = new AbortController();
-      let isBroken = false;
-      let response: Response | undefined;
-      const watch = <Result>(step: Promise<Result>) => {
-        const deadlineMs = Math.min(
-          patienceMs,
-          (asking.isLong && response ? this.begin(asking) : left)().deadlineMs,
-        );
-        return within(step, { signal, deadlineMs }).catch((error) => {
-          isBroken = true;
-          throw error;
-        });
-      };
-      try {
-        response = await watch(
-          this.#send(addresses[at]!, path, asking, { headers, content: text, signal: attempt.signal }),
-        );
-        if (!response.ok) throw await watch(errorOf(response));
-        for await (const item of read(chunksOf(response, watch), response)) {
-          yield item;
-          if (asking.isLong) signal?.throwIfAborted();
-          left = this.begin(asking);
-          failures = 0;
-        }
-        return;
-      } catch (error) {
-        attempt.abort();
-        signal?.throwIfAborted();
-        const isRefused = error instanceof RequestError;
-        if (!isRefused && !isBroken && !(error instanceof SyntaxError)) throw error;
-        if (
-          error instanceof ConflictError &&
-          asking.mayHaveArrived &&
-          (await this.#seesAllWrites(asking, left()))
-        )
-          throw error;
-        asking.mayHaveArrived ||= write !== undefined && !isNowhere(error);
-        // Silence does not replace an earlier failure, which says more.
+    const route: Route<HttpRequests> = {
+      nodes: this.#addresses,
+      send: (address, signal) => this.#send(address, path, asking, { headers, content, signal }),
+      patienceMs: (isAnswering) =>
+        Math.min(patienceMs, isLong && isAnswering ? this.deadlineMs(asking) : left().deadlineMs),
+      onFault: (error) => {
         if (error instanceof NoAnswerError) patienceMs *= 2;
-        else failure = error;
-        if (isRefused && error.status < 500 && !isPassing(error)) break;
-        if (this.#at === at) this.#at = (at + 1) % addresses.length;
         this.options.onFault?.(error);
-        if (isRefused && !isPassing(error)) break;
-      }
-      const round = ++failures / addresses.length;
-      // A position can be lost for good, with the only node that had it. A client that was promised a session is told once.
-      if (round >= 1 && hasStatus(failure, 503) && failure.subcode === 'session_not_reached') {
-        this.session.forget(database!);
-        if (this.options.strict || 'session' in this.options) break;
-      }
-      const pauseMs = Number(response?.headers.get('retry-after')) * 1_000 || backOffMs(round - 1);
-      if (pauseMs >= left().deadlineMs || (!this.#wasAnswered && round >= firstRoundsMax)) break;
-      if (asking.mayHaveArrived && !(await this.#mayRepeat(asking, left()))) break;
-      await pause(pauseMs, signal);
+      },
+      onProgress: () => {
+        if (isLong) asking.signal?.throwIfAborted();
+        left = this.begin(asking);
+      },
+      leeway: (failure, rounds) => this.#leeway(asking, failure, rounds, left),
+    };
+    yield* failOver(asking, route, read);
+  }
+
+  async #leeway(asking: Asking, failure: unknown, rounds: number, left: () => TimeLeft) {
+    const { database, mayHaveArrived, write } = asking;
+    // A single leader would know the earlier attempt by its key, so its conflict proves that the write did not happen.
+    if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(asking, left())))
+      throw failure;
+    // A position can be lost for good, with the only node that had it. A client that was promised a session is told once.
+    if (rounds >= 1 && hasStatus(failure, 503) && failure.subcode === 'session_not_reached') {
+      this.session.forget(database!);
+      if (this.options.strict || 'session' in this.options) return { leftMs: 0 };
     }
-    signal?.throwIfAborted();
-    if (!(failure instanceof RequestError))
-      throw new NoAnswerError(failure, asking.mayHaveArrived ? 'unknown' : 'did_not_happen');
-    throw asking.mayHaveArrived
-      ? new RequestError(failure.status, failure.error, failure.reason, 'unknown', failure.subcode)
-      : failure;
+    if (isFinal(failure) || (!this.#wasAnswered && rounds >= firstRoundsMax)) return { leftMs: 0 };
+    // If no node says what it is, the caller gets the failure of the write itself.
+    const knowsKeys =
+      mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
+    return { knowsKeys, leftMs: left().deadlineMs };
   }
 
   /** One request, within the session. */
@@ -258,12 +200,7 @@ export class Calls {
     return { 'idempotency-key': key };
   }
 
-  /** Invariant 1. If no node says what it is, the caller reports the failure of the write itself. */
-  async #mayRepeat({ write }: Asking, call: Call): Promise<boolean> {
-    return write === 'keyed' ? this.#isTercet(call).catch(() => false) : write === 'idempotent';
-  }
-
-  /** Invariant 2. Nodes alter the documents of `_users`, and so do not recognise a repeated write there. */
+  /** Nodes alter the documents of `_users`, and so do not recognise a repeated write there. */
   async #seesAllWrites({ database = '' }: Asking, call: Call): Promise<boolean> {
     return (
       database !== '_users' &&
@@ -282,34 +219,4 @@ export class Calls {
     );
     return this.#knowsKeys;
   }
-}
-
-async function* chunksOf(
-  { body }: Response,
-  watch: <Result>(step: Promise<Result>) => Promise<Result>,
-): AsyncIterable<Uint8Array> {
-  if (body === null) return;
-  const reader = body.getReader();
-  try {
-    for (;;) {
-      const { done, value } = await watch(reader.read());
-      if (done) return;
-      yield value;
-    }
-  } finally {
-    // Frees the connection when the caller stops early. Cancelling a broken connection fails, which does no harm.
-    reader.cancel().catch(() => undefined);
-  }
-}
-
-export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  for await (const chunk of chunks) {
-    const lines = decoder.decode(chunk, { stream: true }).split('\n');
-    lines[0] = rest + lines[0];
-    rest = lines.pop()!;
-    yield* lines;
-  }
-  yield rest;
 }

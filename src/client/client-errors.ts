@@ -73,6 +73,16 @@ export function isPassing(error: unknown): boolean {
   );
 }
 
+/** Whether a node has refused the request, and would refuse it again. */
+export function isFinal(error: unknown): boolean {
+  return error instanceof RequestError && !isPassing(error);
+}
+
+/** Whether the trouble is with a node or the line to it, and not with the request. */
+export function isOfNode(error: unknown): boolean {
+  return isPassing(error) || (error instanceof RequestError && error.status >= 500);
+}
+
 /** Whether a failed write is certainly stored nowhere. Node reports why a connection failed; browsers do not. */
 export function isNowhere(error: unknown): boolean {
   if (error instanceof RequestError) return error.writeOutcome === 'did_not_happen';

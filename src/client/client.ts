@@ -4,7 +4,7 @@
  */
 
 import { Calls } from './calls.ts';
-import { hasStatus } from './client-errors.ts';
+import { hasStatus, isPassing } from './client-errors.ts';
 import { creationBody } from './creation.ts';
 import { DatabaseClient, type Shared } from './database-client.ts';
 import { HttpRequests } from './http-requests.ts';
@@ -27,6 +27,9 @@ export type Database<Body extends object> = DatabaseClient<Body>;
 
 /** The URL of a node, or a node in this process. */
 export type Address = string | { readonly fetch: typeof fetch };
+
+/** A quiet connection for news is renewed, because its node may be cut off from the others. */
+const quietMsMax = 60_000;
 
 let clients = 0;
 
@@ -58,7 +61,13 @@ export class TercetClient {
     this.#shared = {
       key: String(++clients),
       calls,
-      news: new News(calls),
+      news: new News({
+        open(body, signal, read) {
+          const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
+          return calls.items({ path: '/_news', query, body, signal, isLong: true }, read);
+        },
+        outlasts: isPassing,
+      }),
       turns: new Turns(),
       together: new Together(calls),
     };

@@ -3,7 +3,7 @@
  * node answers. It holds no connection while the loop works.
  */
 
-import { isPassing, RequestError, refusal, unlessMissing } from './client-errors.ts';
+import { isOfNode, refusal, unlessMissing } from './client-errors.ts';
 import { findDocuments, isDesign, rowsOf, type Target } from './lists.ts';
 import type { News } from './news.ts';
 import { documentPath } from './paths.ts';
@@ -200,7 +200,7 @@ async function persistently<Result>({ signal }: Call, work: () => Promise<Result
     try {
       return await work();
     } catch (error) {
-      if (!isPassing(error) && !(error instanceof RequestError && error.status >= 500)) throw error;
+      if (!isOfNode(error)) throw error;
     }
     await pause(backOffMs(round), signal);
   }

@@ -1,6 +1,7 @@
 /** Answers with many documents. A list that breaks goes on behind its last row, and never ends early without an error. */
 
-import { type Asking, type Calls, linesOf } from './calls.ts';
+import type { Asking, Calls } from './calls.ts';
+import { linesOf } from './failover.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './shapes.ts';
 
 /** One database, as the functions of the client reach it. */

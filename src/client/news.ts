@@ -1,25 +1,27 @@
 /**
- * The one connection on which all live feeds of a client wait. `POST /_news` names each database that changes, and the feeds of
- * that database then read their changes by ordinary requests. Feeds also look by themselves now and then, so lost news delays a
- * change and never hides it.
+ * The one connection on which a client or a device waits for changes of all its databases. `POST /_news` names each database
+ * that changes, and its listeners then read the changes by ordinary requests. A new connection names every database once, so
+ * lost news delays a change and never hides it.
  */
 
-import { type Calls, linesOf } from './calls.ts';
-import { isPassing } from './client-errors.ts';
+import { linesOf, type Reader } from './failover.ts';
 import { backOffMs, onAbort, pause } from './waiting.ts';
 
-/** A quiet connection is renewed, because its node may be cut off from the others. */
-const quietMsMax = 60_000;
+interface Line {
+  open(body: object, signal: AbortSignal, read: Reader<string>): AsyncIterable<string>;
+  /** Hears of a failure, and says whether to open the line again. */
+  outlasts(error: unknown): boolean;
+}
 
 export class News {
-  /** False with CouchDB and nodes of earlier versions. Each feed then waits on a connection of its own. */
+  /** False with CouchDB. Each feed then waits on a connection of its own. */
   isOffered = true;
-  readonly #calls: Calls;
+  readonly #line: Line;
   readonly #listeners = new Map<string, Set<() => void>>();
   #connection: AbortController | undefined;
 
-  constructor(calls: Calls) {
-    this.#calls = calls;
+  constructor(line: Line) {
+    this.#line = line;
   }
 
   /** Calls back when the database may have changed. The signal or the returned function stops that. */
@@ -42,31 +44,23 @@ export class News {
     this.#connection?.abort();
     this.#connection = new AbortController();
     const { signal } = this.#connection;
-    const calls = this.#calls;
     for (let round = 0; !signal.aborted; round++) {
       try {
-        // The first pause lets feeds that begin together share one request.
+        // The first pause lets listeners that begin together share one request.
         await pause(backOffMs(round), signal);
-        const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
         const body = { databases: [...this.#listeners.keys()] };
-        const rows = calls.items(
-          { path: '/_news', query, body, signal, isLong: true },
-          async function* (chunks) {
-            for await (const line of linesOf(chunks))
-              if (line !== '') yield calls.parse<{ db_name: string }>(line);
-          },
-        );
-        for await (const { db_name } of rows) {
+        for await (const database of this.#line.open(body, signal, namesIn)) {
           this.isOffered = true;
-          this.#tell(db_name);
+          this.#tell(database);
           round = 2;
         }
       } catch (error) {
-        if (signal.aborted || isPassing(error)) continue;
-        // A refusal that concerns the feeds too, such as a wrong password, reaches them through their own requests.
-        this.isOffered = false;
+        if (signal.aborted) return;
+        const goesOn = this.#line.outlasts(error);
+        this.isOffered &&= goesOn;
+        // Trouble that concerns the listeners too, such as a wrong password, reaches them through their own requests.
         for (const database of this.#listeners.keys()) this.#tell(database);
-        return;
+        if (!goesOn) return;
       }
     }
   }
@@ -74,4 +68,8 @@ export class News {
   #tell(database: string): void {
     for (const listener of this.#listeners.get(database) ?? []) listener();
   }
+}
+
+async function* namesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
+  for await (const line of linesOf(chunks)) if (line !== '') yield JSON.parse(line).db_name;
 }

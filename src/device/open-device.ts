@@ -8,7 +8,6 @@ import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions 
 import { browserStorage } from './storage/browser-storage.ts';
 import { clear, keepOwner, readOwner } from './storage/owners.ts';
 import { Replica } from './storage/replica.ts';
-import { NewsLine } from './sync/news-line.ts';
 import { type Asking, Nodes } from './sync/nodes.ts';
 import { Tabs } from './sync/tabs.ts';
 
@@ -35,15 +34,7 @@ export class OpenDevice extends Listeners implements Device {
     const nodes = new Nodes(addresses, options);
     const tabs = new Tabs(options.storage ? undefined : name);
     const onWritten = (space: string) => tabs.post({ kind: 'written', space });
-    this.#shared = {
-      ...options,
-      storage,
-      nodes,
-      tabs,
-      news: new NewsLine(nodes, onFault),
-      onFault,
-      onWritten,
-    };
+    this.#shared = { ...options, storage, nodes, tabs, onFault, onWritten };
     nodes.user = user ?? storage.notes.get(userNote);
     tabs.subscribe((message) => message.kind === 'session' && this.#become(user ?? message.user));
     onPage(['online'], this.#open.signal, () => this.#endSession());
@@ -92,8 +83,7 @@ export class OpenDevice extends Listeners implements Device {
 
   async request(path: string, init?: RequestInit): Promise<Response> {
     if (path[0] !== '/') throw new TypeError('A path begins with "/".');
-    const { nodes } = this.#shared;
-    return nodes.fetch((nodes.url ?? (await nodes.urls())[0]) + path, init);
+    return this.#shared.nodes.request(path, init);
   }
 
   async close(): Promise<void> {

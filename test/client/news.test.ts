@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { linesOf } from '../../src/client/calls.ts';
+import { linesOf } from '../../src/client/failover.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { admin, collect, Scene, upTo } from './scene.ts';
 

@@ -11,7 +11,6 @@ import type { DatabaseOptions, SyncStatus } from '../ports/shapes.ts';
 import { handOver } from '../storage/owners.ts';
 import { Replica, type ReplicaOptions } from '../storage/replica.ts';
 import type { Link } from '../sync/link.ts';
-import type { NewsLine } from '../sync/news-line.ts';
 import type { Nodes } from '../sync/nodes.ts';
 import { keepInSync, type Standing } from '../sync/syncing.ts';
 import type { Tabs } from '../sync/tabs.ts';
@@ -21,7 +20,6 @@ import { takeUpNotedSaves } from './noted-saves.ts';
 /** The parts that all databases of a device share. */
 export interface Shared extends Omit<ReplicaOptions, 'database' | 'user'> {
   readonly nodes: Nodes;
-  readonly news: NewsLine;
   readonly tabs: Tabs;
 }
 
@@ -133,7 +131,7 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
   }
 
   async #load(link: Link): Promise<void> {
-    const { news, onFault, tabs } = this.#shared;
+    const { onFault, tabs } = this.#shared;
     const { replica } = link;
     await replica.catchUp();
     // A full device must still show its documents.
@@ -143,7 +141,7 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
       space: replica.space,
       signal: link.signal,
       show: (standing) => this.#show(standing),
-      work: (signal, show) => keepInSync({ ...link, signal }, news, show),
+      work: (signal, show) => keepInSync({ ...link, signal }, show),
     });
     turns.catch(onFault);
   }

@@ -52,7 +52,11 @@ export interface Device extends Watched {
   signIn(name: string, password: string): Promise<void>;
   /** Ends the session, also offline, and removes the person's documents. Unsent and refused edits wait for the next `signIn`. */
   signOut(): Promise<void>;
-  /** Sends any other request to the current node, as the person. @example await tercet.request('/wiki/_design/a/_view/b') */
+  /**
+   * Sends any other request as the person, to the next node if one cannot be reached. A write that may have arrived is not sent again.
+   * @throws NoAnswerError
+   * @example await tercet.request('/wiki/_design/a/_view/b')
+   */
   request(path: string, init?: RequestInit): Promise<Response>;
   /** Saves open drafts and ends the sync. */
   close(): Promise<void>;

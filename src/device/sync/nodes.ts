@@ -1,8 +1,17 @@
 /** The requests of a device. It stays with one node, and goes to the next one when that fails or falls silent. */
 
-import { isPassing, NoAnswerError, RequestError } from '../../client/client-errors.ts';
-import { baseUrl, basic, errorOf } from '../../client/http-requests.ts';
-import { onAbort } from '../../client/waiting.ts';
+import { NoAnswerError } from '../../client/client-errors.ts';
+import {
+  failOver,
+  leave,
+  type Reader,
+  type Route,
+  textOf,
+  type WholeReader,
+  whole,
+} from '../../client/failover.ts';
+import { baseUrl, basic } from '../../client/http-requests.ts';
+import { News } from '../../client/news.ts';
 import type { Addresses, DeviceOptions } from '../ports/shapes.ts';
 
 export interface Asking {
@@ -14,21 +23,31 @@ export interface Asking {
   readonly silenceMs?: number | undefined;
   /** Asks this node and no other. */
   readonly url?: string;
+  /** A program's own request, which is sent as it is. An answer of any status ends it. */
+  readonly init?: RequestInit;
 }
-
-type Read<Result> = (chunks: AsyncIterable<Uint8Array>, response: Response) => Promise<Result>;
 
 const silenceMsDefault = 15_000;
 /** A page sees no progress of an upload, so it waits as long as a slow line would need. */
 const slowBytesPerMs = 16;
+/** A quiet line is renewed after five minutes. That renews the session, and finds a node that is cut off from the others. */
+const newsPath = '/_news?heartbeat=20000&timeout=300000';
+const newsSilenceMs = 45_000;
 
 export class Nodes {
   /** The node that answered last. */
   url: string | undefined;
   user: string | undefined;
+  readonly news = new News({
+    open: (body, signal, read) => this.#items(newsPath, { body, signal, silenceMs: newsSilenceMs }, read),
+    outlasts: (error) => {
+      this.#options.onFault?.(error);
+      return true;
+    },
+  });
   readonly #addresses: Addresses;
   readonly #options: DeviceOptions;
-  #urls: readonly string[] | undefined;
+  #urls: string[] = [];
   /** Only outside a browser, which keeps cookies to itself. */
   #cookie: string | undefined;
 
@@ -40,11 +59,12 @@ export class Nodes {
   /** The present node first. */
   async urls(): Promise<readonly string[]> {
     const given = this.#addresses;
-    this.#urls ??= [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
+    if (this.#urls.length === 0)
+      this.#urls = [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
     return this.#urls;
   }
 
-  async fetch(url: string, init: RequestInit = {}): Promise<Response> {
+  async #fetch(url: string, init: RequestInit): Promise<Response> {
     const { credentials, fetch: send = fetch } = this.#options;
     const headers = new Headers(this.#options.headers);
     if (credentials && credentials.name === this.user)
@@ -59,80 +79,53 @@ export class Nodes {
   }
 
   json<Answer>(path: string, asking: Asking): Promise<Answer> {
-    return this.ask(path, asking, (_, response) => response.json().catch(noAnswer) as Promise<Answer>);
+    return this.ask(path, asking, async (chunks) => JSON.parse(await textOf(chunks)));
   }
 
   /** Tries each node once, until an answer begins. @throws RequestError, NoAnswerError, the errors of `read` */
-  async ask<Result>(path: string, asking: Asking, read: Read<Result>): Promise<Result> {
-    let failure: unknown = new NoAnswerError('there is no address', 'did_not_happen');
-    for (const url of asking.url ? [asking.url] : await this.urls().catch(noAnswer)) {
-      let hasBegun = false;
-      try {
-        return await this.#askOne(url + path, asking, (chunks, response) => {
-          hasBegun = true;
-          if (!asking.url) this.url = url;
-          return read(chunks, response);
-        });
-      } catch (error) {
-        asking.signal?.throwIfAborted();
-        if (!isOfNode(error, path)) throw error;
-        if (this.#urls?.[0] === url) this.#urls = [...this.#urls.slice(1), url];
-        if (hasBegun || asking.url) throw error;
-        failure = error;
-      }
-    }
-    this.#urls = undefined;
-    throw failure;
+  ask<Result>(path: string, asking: Asking, read: WholeReader<Result>): Promise<Result> {
+    return whole((reader) => this.#items(path, asking, reader), read);
   }
 
-  async #askOne<Result>(url: string, asking: Asking, read: Read<Result>): Promise<Result> {
-    const { body: given, method = given ? 'POST' : 'GET', signal, silenceMs = silenceMsDefault } = asking;
-    signal?.throwIfAborted();
-    const line = new AbortController();
-    const release = onAbort(signal, () => line.abort());
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const expectLife = (laterMs = 0) => {
-      clearTimeout(timer);
-      timer = setTimeout(() => line.abort('the node is silent'), silenceMs + laterMs);
+  /** A program's own request. It may be a long poll, so only its signal ends the wait. */
+  async request(path: string, init: RequestInit = {}): Promise<Response> {
+    const signal = init.signal ?? undefined;
+    const [first, second] = await this.urls();
+    // A browser does not say whether a failed write has arrived. So a read finds a node first, and the write reports any failure.
+    if (isWrite(init) && second && first !== this.url)
+      await this.json('/_session', { signal }).catch((error) => this.#options.onFault?.(error));
+    return this.ask(path, { init, signal, silenceMs: Infinity }, async (_, response) => response);
+  }
+
+  async *#items<Item>(path: string, asking: Asking, read: Reader<Item>): AsyncIterable<Item> {
+    const { body: given, init, method = given ? 'POST' : 'GET', silenceMs = silenceMsDefault } = asking;
+    // Other calls move the device's list on meanwhile, and this call must still ask each node.
+    const nodes = asking.url ? [asking.url] : [...(await this.urls().catch(noAddress))];
+    let untried = nodes.length || noAddress('there is no address');
+    const body = given instanceof Blob ? given : JSON.stringify(given);
+    const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
+    const route: Route<string> = {
+      nodes,
+      readsRefusals: init !== undefined,
+      send: (url, signal) => this.#fetch(url + path, init ?? { ...own, signal }),
+      patienceMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),
+      onFault: (_, url) => {
+        leave(this.#urls, url);
+        if (--untried === 0 && !asking.url) this.#urls = [];
+      },
     };
-    async function* chunksOf({ body }: Response): AsyncIterable<Uint8Array> {
-      for (const reader = body!.getReader(); ; expectLife()) {
-        const { done, value } = await reader.read().catch(noAnswer);
-        if (done) return;
-        yield value;
-      }
-    }
-    try {
-      const body = given instanceof Blob ? given : JSON.stringify(given);
-      expectLife(body instanceof Blob ? body.size / slowBytesPerMs : 0);
-      const init = {
-        method,
-        body,
-        headers: { 'content-type': 'application/json' },
-        signal: line.signal,
-        cache: 'no-store' as const,
-      };
-      const response = await this.fetch(url, init).catch(noAnswer);
-      if (!response.ok) throw await errorOf(response).catch(noAnswer);
-      return await read(chunksOf(response), response);
-    } finally {
-      line.abort();
-      clearTimeout(timer);
-      release();
-    }
+    const write = init && isWrite(init) ? 'once' : 'idempotent';
+    yield* failOver({ signal: asking.signal, write }, route, (chunks, response) => {
+      if (response.ok && !asking.url) this.url = nodes[0];
+      return read(chunks, response);
+    });
   }
 }
 
-export function noAnswer(cause: unknown): never {
-  throw new NoAnswerError(cause, 'unknown');
+function isWrite({ method = 'GET' }: RequestInit): boolean {
+  return !/^(get|head)$/i.test(method);
 }
 
-/** Whether another node may do better. A node of an earlier release takes `_sync` for the id of a document. */
-function isOfNode(error: unknown, path: string): boolean {
-  if (isPassing(error)) return true;
-  return (
-    error instanceof RequestError &&
-    (error.status >= 500 ||
-      (path.endsWith('/_sync') && /illegal_docid|method|content_type/.test(error.error)))
-  );
+function noAddress(cause: unknown): never {
+  throw new NoAnswerError(cause, 'did_not_happen');
 }

@@ -1,13 +1,12 @@
 /** Brings one answer of `_sync` into the replica. */
 
-import { linesOf } from '../../client/calls.ts';
 import { hasStatus } from '../../client/client-errors.ts';
 import { creationBody } from '../../client/creation.ts';
+import { linesOf } from '../../client/failover.ts';
 import type { SyncedDocument, SyncMark, SyncOpening } from '../../document/synced-document.ts';
 import { isUnsent } from '../core/entry.ts';
 import { changeFor } from '../core/pulled.ts';
 import type { Link } from './link.ts';
-import { noAnswer } from './nodes.ts';
 
 const idsMax = 200;
 
@@ -66,5 +65,6 @@ async function store(
       ({ end, position } = line);
     }
   }
-  return end ?? noAnswer('the answer broke off');
+  if (end === undefined) throw new SyntaxError('the answer broke off');
+  return end;
 }

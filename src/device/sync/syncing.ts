@@ -10,7 +10,6 @@ import type { SyncState } from '../ports/shapes.ts';
 import { StorageFullError } from '../ports/storage.ts';
 import { contentFetcher } from './contents.ts';
 import type { Link } from './link.ts';
-import type { NewsLine } from './news-line.ts';
 import { pull } from './pulling.ts';
 import { push } from './pushing.ts';
 
@@ -21,7 +20,7 @@ export interface Standing {
 }
 
 /** Runs until the link's signal aborts. */
-export function keepInSync(link: Link, news: NewsLine, show: (standing: Standing) => void): void {
+export function keepInSync(link: Link, show: (standing: Standing) => void): void {
   const { nodes, replica, signal } = link;
   const { database, onFault } = replica.options;
   const receipts = new Receipts();
@@ -30,6 +29,7 @@ export function keepInSync(link: Link, news: NewsLine, show: (standing: Standing
   let pace = firstPace;
   let isBehind = true;
   let timer: ReturnType<typeof setTimeout> | undefined;
+  let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
   const wishPull = () => step({ kind: 'wish', work: 'pull' });
   const wishPush = () =>
@@ -45,7 +45,13 @@ export function keepInSync(link: Link, news: NewsLine, show: (standing: Standing
     }
     if (next.start) run(next.start).then(() => step({ kind: 'ended' }), fail);
     if (event.kind !== 'ended') return;
-    news.listen(database, pace.pull.trouble ? undefined : wishPull);
+    // The news must come from the node that the device pulls from.
+    if (pace.pull.trouble || listening?.url !== nodes.url) {
+      listening?.stop();
+      listening = pace.pull.trouble
+        ? undefined
+        : { url: nodes.url, stop: nodes.news.listen(database, signal, wishPull) };
+    }
     show({ state: isBehind ? 'syncing' : 'synced', node: nodes.url, ...troubleOf(pace) });
   }
 
@@ -76,7 +82,6 @@ export function keepInSync(link: Link, news: NewsLine, show: (standing: Standing
   onAbort(signal, () => {
     stop();
     clearTimeout(timer);
-    news.listen(database);
   });
   wake();
 }

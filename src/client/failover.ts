@@ -1,0 +1,177 @@
+/**
+ * Takes a request to a node that answers, for the client and the device. `stepAfter` decides what follows a failure, and
+ * `failOver` does it. The client pauses and tries again until its deadline. The device asks each node once, because its sync
+ * has pauses of its own.
+ *
+ * 1. A write that may have arrived is sent again only if a repeat counts once.
+ * 2. After such a write no error says `did_not_happen`.
+ */
+
+import { isFinal, isNowhere, isOfNode, NoAnswerError, RequestError } from './client-errors.ts';
+import { errorOf } from './http-requests.ts';
+import type { Call } from './shapes.ts';
+import { backOffMs, pause, within } from './waiting.ts';
+
+export interface Errand extends Pick<Call, 'signal'> {
+  /** How a write bears a repeat: through its key, by its nature, or not at all. Undefined for reads. */
+  readonly write?: 'keyed' | 'idempotent' | 'once' | undefined;
+  /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
+  mayHaveArrived?: boolean | undefined;
+}
+
+interface Leeway {
+  /** The time that is left for pauses. Undefined for a caller that makes none. */
+  readonly leftMs?: number;
+  /** Whether the nodes recognise a repeated write by its key. */
+  readonly knowsKeys?: boolean | undefined;
+}
+
+export interface Standing extends Errand, Leeway {
+  /** The failures since the last progress, divided by the number of nodes. */
+  readonly rounds: number;
+  /** Whether the failure came in the middle of a good answer. */
+  readonly hasBegun: boolean;
+  /** 0 if the node has named no time. */
+  readonly retryAfterMs: number;
+  readonly pauseMs: number;
+}
+
+/** `next_node` asks the next node at once, and `retry` asks it after the pause. */
+export function stepAfter(failure: unknown, standing: Standing): 'next_node' | 'retry' | 'give_up' {
+  const { hasBegun, knowsKeys, leftMs, mayHaveArrived, pauseMs, retryAfterMs, rounds, write } = standing;
+  const mayPause = leftMs !== undefined;
+  if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
+  // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
+  if (isFinal(failure) && (mayPause || !isOfNode(failure))) return 'give_up';
+  if (rounds < 1 && !hasBegun && !(mayPause && retryAfterMs)) return 'next_node';
+  return mayPause && pauseMs < leftMs ? 'retry' : 'give_up';
+}
+
+export interface Route<Node> {
+  /** The first one is asked. A node that fails moves to the end. */
+  readonly nodes: Node[];
+  /** Whether an answer of any status is read. */
+  readonly readsRefusals?: boolean;
+  send(node: Node, signal: AbortSignal): Promise<Response>;
+  /** The longest wait for the next sign of life. At 0 no request is sent. */
+  patienceMs(isAnswering: boolean): number;
+  onFault(error: unknown, node: Node): void;
+  /** The caller has taken an item. */
+  onProgress?(): void;
+  leeway?(failure: unknown, rounds: number): Promise<Leeway>;
+}
+
+/** Turns the body of an answer into items. A SyntaxError means that the body was cut short. */
+export type Reader<Item> = (chunks: AsyncIterable<Uint8Array>, response: Response) => AsyncIterable<Item>;
+export type WholeReader<Result> = (...answer: Parameters<Reader<Result>>) => Promise<Result>;
+
+/** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. @throws TercetError */
+export async function* failOver<Node, Item>(
+  errand: Errand,
+  route: Route<Node>,
+  read: Reader<Item>,
+): AsyncGenerator<Item> {
+  const { signal } = errand;
+  const { nodes } = route;
+  let failure: unknown;
+  for (let failures = 0; !signal?.aborted && route.patienceMs(false) > 0; ) {
+    const node = nodes[0]!;
+    const attempt = new AbortController();
+    let isBroken = false;
+    let response: Response | undefined;
+    const watch = <Result>(step: Promise<Result>) =>
+      within(step, { signal, deadlineMs: route.patienceMs(response !== undefined) }).catch((error) => {
+        isBroken = true;
+        throw error;
+      });
+    try {
+      response = await watch(route.send(node, attempt.signal));
+      if (!response.ok && !route.readsRefusals) throw await watch(errorOf(response));
+      for await (const item of read(chunksOf(response, watch), response)) {
+        yield item;
+        route.onProgress?.();
+        failures = 0;
+      }
+      return;
+    } catch (error) {
+      attempt.abort();
+      signal?.throwIfAborted();
+      if (!isBroken && !(error instanceof RequestError || error instanceof SyntaxError)) throw error;
+      errand.mayHaveArrived ||= errand.write !== undefined && !isNowhere(error);
+      // Silence does not replace an earlier failure, which says more.
+      if (!(error instanceof NoAnswerError)) failure = error;
+      if (!isFinal(error) || isOfNode(error)) {
+        leave(nodes, node);
+        route.onFault(error, node);
+      }
+    }
+    const rounds = ++failures / nodes.length;
+    const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
+    const pauseMs = retryAfterMs || backOffMs(rounds - 1);
+    const leeway = await route.leeway?.(failure, rounds);
+    const hasBegun = response?.ok === true;
+    const step = stepAfter(failure, { ...errand, ...leeway, hasBegun, pauseMs, retryAfterMs, rounds });
+    if (step === 'give_up') break;
+    if (step === 'retry') await pause(pauseMs, signal);
+  }
+  signal?.throwIfAborted();
+  if (!(failure instanceof RequestError))
+    throw new NoAnswerError(failure, errand.mayHaveArrived ? 'unknown' : 'did_not_happen');
+  const { error, reason, status, subcode } = failure;
+  throw errand.mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
+}
+
+/** Calls that fail together move the list on only once. */
+export function leave<Node>(nodes: Node[], node: Node): void {
+  if (nodes[0] === node) nodes.push(nodes.shift()!);
+}
+
+/** An answer that is read as one item. */
+export async function whole<Result>(
+  items: (read: Reader<Result>) => AsyncIterable<Result>,
+  read: WholeReader<Result>,
+): Promise<Result> {
+  let result: Result;
+  for await (const only of items(async function* (chunks, response) {
+    yield await read(chunks, response);
+  }))
+    result = only;
+  return result!;
+}
+
+async function* chunksOf(
+  { body }: Response,
+  watch: <Result>(step: Promise<Result>) => Promise<Result>,
+): AsyncIterable<Uint8Array> {
+  if (body === null) return;
+  const reader = body.getReader();
+  try {
+    for (;;) {
+      const { done, value } = await watch(reader.read());
+      if (done) return;
+      yield value;
+    }
+  } finally {
+    // Frees the connection when the caller stops early. Cancelling a broken connection fails, which does no harm.
+    reader.cancel().catch(() => undefined);
+  }
+}
+
+export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
+  const decoder = new TextDecoder();
+  let rest = '';
+  for await (const chunk of chunks) {
+    const lines = decoder.decode(chunk, { stream: true }).split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop()!;
+    yield* lines;
+  }
+  yield rest;
+}
+
+/** The lines of a JSON text as one. */
+export async function textOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+  let text = '';
+  for await (const line of linesOf(chunks)) text += line;
+  return text;
+}
