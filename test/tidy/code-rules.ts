@@ -90,8 +90,83 @@ export const strategiesByTrait: Rule = {
   },
 };
 
+const homeOfWords = 'src/error-words.ts';
+const sentenceNames = /^(message|reason|detail|stack|statusText)$/;
+const searches = /^(includes|startsWith|endsWith|match|search|indexOf|lastIndexOf)$/;
+
+/** `error.message`, `reason`, `String(error)` or an answer's `text()`, also trimmed or in small letters. */
+function isSentence(node: Node | undefined): boolean {
+  if (node === undefined) return false;
+  const [first, ...rest] = nameChain(node).filter((name) => !/^(trim|to(Lower|Upper)Case)$/.test(name));
+  const last = rest.at(-1) ?? first ?? '';
+  const inner = unwrapped(node);
+  if (inner.type === 'CallExpression' && last === 'String')
+    return inner.arguments.some((each) => isSentence(each) || /^(error|cause)$/.test(nameChain(each).join()));
+  return sentenceNames.test(last) || (inner.type === 'CallExpression' && last === 'text' && rest.length > 0);
+}
+
+function readsWords({ node }: SyntaxNode): boolean {
+  if (node.type === 'SwitchStatement')
+    return node.cases.some(({ test }) => isWordsOf(node.discriminant, test));
+  if (node.type === 'BinaryExpression' && /^[!=]==?$/.test(node.operator))
+    return isWordsOf(node.left, node.right) || isWordsOf(node.right, node.left);
+  if (node.type !== 'CallExpression' || node.callee.type !== 'MemberExpression') return false;
+  const { object, property } = node.callee;
+  const method = property.type === 'Identifier' ? property.name : '';
+  return /^(test|exec)$/.test(method)
+    ? isSentence(node.arguments[0])
+    : searches.test(method) && isSentence(object);
+}
+
+/** Cores have members named `reason` whose values are codes, such as `'overloaded'`. */
+function isWordsOf(subject: Node, value: Node | null): boolean {
+  if (value?.type !== 'Literal' || typeof value.value !== 'string' || !isSentence(subject)) return false;
+  const isCode = nameChain(subject).at(-1) === 'reason' && /^(?!missing$|deleted$)[a-z_]+$/.test(value.value);
+  return value.value !== '' && !isCode;
+}
+
+export const codesNotWords: Rule = {
+  name: 'no code decides by the words of a message',
+  why: `a better sentence would break it: give the refusal a subcode in src/errors.ts, or read a stranger's words in ${homeOfWords}`,
+  broken: [
+    example('src/client/calls.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
+    example('src/client/calls.ts', "const isOld = (await response.clone().text()).includes('Tercet-After');"),
+    example('src/cli/node-changes.ts', 'const lags = /caught up/.test(reason);'),
+    example('src/cli/backup.ts', "if (error.answer?.reason !== 'missing') throw error;"),
+    example('src/peers/peer-link.ts', "const isOld = message.toLowerCase().startsWith('unknown');"),
+    example('src/store/level-open.ts', 'const isFull = /no space/.test(String(error));'),
+    example('src/store/level-open.ts', "const isFull = /no space/.test(error?.message ?? '');"),
+    example('src/http/app.ts', "switch (error.reason) { case 'It is gone.': stop(); }"),
+    example('console/document/open-document.ts', "if ((error as Error).message !== 'deleted') show();"),
+    example('examples/memo/memo.tsx', "const isOffline = 'Failed to fetch' === error.message;"),
+  ],
+  allowed: [
+    example(homeOfWords, "const lags = reason.includes('caught up');"),
+    example('src/client/calls.ts', "if (failure.subcode === 'session_not_reached') forget();"),
+    example('src/log/group/raft/candidate.ts', "const isForced = role.reason === 'force';"),
+    example('src/log/group/raft/receive.ts', "switch (message.kind) { case 'append': append(); }"),
+    example('src/http/input/query.ts', "const isPlain = !text.includes('%');"),
+    example('src/client/calls.test.ts', "const isTold = error.reason.includes('Tercet-After');"),
+  ],
+  find: (file) => {
+    if (!/^(src|console|examples)\//.test(file.path) || file.isTest || file.path === homeOfWords) return [];
+    return file.nodes
+      .filter(readsWords)
+      .map(({ node }) => ({ line: file.lineOf(node.start), message: 'decides by the words of a message' }));
+  },
+};
+
+/** An expression without the parentheses, casts, waits and defaults around it. */
+function unwrapped(node: Node): Node {
+  if (node.type === 'AwaitExpression') return unwrapped(node.argument);
+  if (node.type === 'LogicalExpression') return unwrapped(node.left);
+  const isWrapper = /^(Parenthesized|Chain|TSAs|TSNonNull)Expression$/.test(node.type);
+  return isWrapper && 'expression' in node ? unwrapped(node.expression as Node) : node;
+}
+
 /** `it.skip.each(rows)` → `['it', 'skip', 'each']`. */
-function nameChain(node: Node): string[] {
+function nameChain(wrapped: Node): string[] {
+  const node = unwrapped(wrapped);
   if (node.type === 'Identifier') return [node.name];
   if (node.type === 'CallExpression') return nameChain(node.callee);
   if (node.type !== 'MemberExpression' || node.property.type !== 'Identifier') return [];

@@ -1,4 +1,4 @@
-import { honestTests, purity, strategiesByTrait } from './code-rules.ts';
+import { codesNotWords, honestTests, purity, strategiesByTrait } from './code-rules.ts';
 import { importDirection, noNodeModules, packagesStayHome } from './import-rules.ts';
 import {
   fileNames,
@@ -19,6 +19,7 @@ export const rules: readonly Rule[] = [
   purity,
   honestTests,
   strategiesByTrait,
+  codesNotWords,
   fileNames,
   namedExports,
   noBarrels,
