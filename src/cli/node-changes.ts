@@ -149,14 +149,7 @@ export async function plannedRemoval(
   { isForced, name }: { readonly name: string; readonly isForced: boolean },
 ): Promise<string> {
   const path = `/_cluster/nodes/${encodeURIComponent(name)}/removal?force=${isForced}`;
-  const plan = await node
-    .json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax })
-    .catch((error: unknown) => {
-      if (!(error instanceof RunningNodeError) || error.answer?.subcode !== 'missing') throw error;
-      throw new RunningNodeError(
-        `${node.url} runs a release without this dry run: name another node with --url.`,
-      );
-    });
+  const plan = await node.json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax });
   if (plan.refused !== undefined)
     throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
   const { in_touch: inTouch, needed, voters } = plan.quorum_after;
