@@ -73,6 +73,19 @@ export const limits = {
   indexFieldsMax: 32,
   /** The memory that one user takes on a node with documents that are open for live editing. */
   liveMemoryOfUserBytesMax: 128_000_000,
+  /** The documents that are open for live editing on a node, and the editors of each. */
+  liveDocumentsMax: 10_000,
+  liveEditorsMax: 500,
+  /** One message of an editor. The first one after a long time offline may bring a whole text. */
+  liveMessageBytesMax: 4_000_000,
+  /** The state of one document in Yjs, which includes the text that was deleted. */
+  liveStateBytesMax: 4_000_000,
+  /** The runs of characters in that state. The main thread passes over all of them at a stretch. */
+  livePiecesMax: 100_000,
+  /** The time of the main thread for one message of an editor, in all slices together. */
+  liveEditTimeMsMax: 10_000,
+  /** The name, the cursor and other things that an editor shows to the others while it is connected. */
+  livePresenceBytesMax: 65_536,
   /** The budget of one merge or comparison of a document's contents, which runs in a thread. */
   mergeTimeMsMax: 30_000,
   mergeHeapMegabytesMax: 512,

@@ -4,13 +4,16 @@ import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
 import { WebSocket } from 'ws';
 import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
-import { type Doc, snapshot, snapshotContainsUpdate } from 'yjs';
-import { mustBeEdits } from '../document/text/live-text.ts';
-import type { TercetError } from '../errors.ts';
+import type { Doc } from 'yjs';
+import { limits as nodeLimits } from '../config.ts';
+import { isNestedDeeper } from '../document/json/nesting.ts';
+import type { EditSteps } from '../document/text/edit-steps.ts';
+import { TercetError } from '../errors.ts';
+import { ThreadEnded } from '../runtime/thread.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import type { RightsHolder } from '../services/collaboration.ts';
 import type { Principal } from '../services/services.ts';
-import type { LiveLimits } from './limits.ts';
+import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
 import {
   answerTo,
   awarenessMessage,
@@ -21,7 +24,8 @@ import {
   refusal,
   syncMessage,
 } from './messages.ts';
-import { countOfPeople, newsIn, updateOf } from './presence.ts';
+import { stepsOf } from './open-text.ts';
+import { countOfPeople, memoryOf, newsIn, updateOf } from './presence.ts';
 
 /** Codes with which connections close. An editor does not connect again after those from 4400 to 4499. */
 export const closeCodes = {
@@ -34,7 +38,10 @@ export const closeCodes = {
 
 /** An editor shows itself under one number, and gets a new one when its page is loaded again. */
 const clientsMax = 16;
-const tooManyClients = 'One connection shows too many editors.';
+/** A page remembers the number and the name of everybody who has been there. */
+const clientBytes = 500;
+/** About the bytes with which an editor names one author or one deleted range. */
+const summaryBytesOfPiece = 4;
 
 const messageTooBig = 1009;
 const confirmMsMax = 1_000;
@@ -42,7 +49,7 @@ const confirmMsMax = 1_000;
 /** `ws` closes by itself when a message is too large, with a code after which editors send the same message again for ever. */
 export class EditorSocket extends WebSocket {
   override close(code?: number, reason?: string | Buffer): void {
-    if (code === messageTooBig) super.close(closeCodes.tooMuch, 'The change is too large for one message.');
+    if (code === messageTooBig) this.emit('tooLarge');
     else super.close(code, reason);
   }
 }
@@ -50,11 +57,12 @@ export class EditorSocket extends WebSocket {
 interface EditedPage {
   readonly doc: Doc;
   readonly awareness: Awareness;
-  /** The reason why the page cannot take this edit. Undefined when it can. */
-  lackOfRoom(update: Uint8Array, editor: Editor): string | undefined;
-  edit(update: Uint8Array, editor: Editor): void;
-  /** Takes what an editor has that was not connected for some time. @param known the edits that it has */
-  reunite(update: Uint8Array, known: Uint8Array, editor: Editor): void;
+  /** Whether the page has all of these edits. */
+  has(edits: EditSteps, editor: Editor): Promise<boolean>;
+  /** @param known the state vector of an editor that has made these edits while it was not connected */
+  edit(edits: EditSteps, editor: Editor, known: Uint8Array | undefined): Promise<void>;
+  /** Counts memory for presence. @throws TercetError when the user has no room for more */
+  show(bytes: number, editor: Editor): void;
   refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined;
   leave(editor: Editor): void;
 }
@@ -64,6 +72,7 @@ export interface EditorContext {
   readonly principal: Principal;
   readonly tenant: Tenant;
   readonly limits: LiveLimits;
+  readonly countRefusal: (limit: string) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -76,13 +85,15 @@ export class Editor implements RightsHolder {
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
   #known: Uint8Array | undefined;
-  /** Messages that wait for their turn, or until the right to write is known. Undefined when none has to wait. */
-  #waiting: Uint8Array[] | undefined;
-  /** Set when the connection has closed while messages wait. The editor stays on its page until they are read. */
-  #leaveLater: (() => void) | undefined;
+  /** Ends when all messages that have arrived are read. */
+  #reading = Promise.resolve();
+  #unread = 0;
+  /** The memory of the largest presence that the editor has shown. */
+  #presenceBytes = 0;
   #mayWrite: 'unknown' | 'yes' | 'no' = 'unknown';
   #isAlive = true;
-  #hasRights = true;
+  /** Messages go on arriving until the client confirms a close. */
+  #isHeard = true;
   /** Counts changes of the rights, so that a verdict from before one is not used. */
   #rightsChanges = 0;
 
@@ -103,17 +114,20 @@ export class Editor implements RightsHolder {
     });
     // `close` follows each error.
     socket.on('error', () => {});
-    const leave = () => {
-      awareness.off('update', onPresence);
-      context.page.leave(this);
-      removeAwarenessStates(awareness, [...this.clients], undefined);
-    };
-    socket.on('close', () => {
-      if (this.#waiting === undefined) leave();
-      else this.#leaveLater = leave;
-    });
+    socket.on('tooLarge', () =>
+      this.#refuse(tooMuch('liveMessageBytesMax', 'The change is too large for one message.')),
+    );
+    // The editor stays on its page until its messages are read.
+    socket.on('close', () =>
+      this.#inTurn(() => {
+        awareness.off('update', onPresence);
+        context.page.show(-this.#presenceBytes, this);
+        context.page.leave(this);
+        removeAwarenessStates(awareness, [...this.clients], undefined);
+      }),
+    );
     this.send(questionFor(doc));
-    this.#showEverybody();
+    this.#inTurn(() => this.#showEverybody());
   }
 
   send(message: Uint8Array): void {
@@ -122,7 +136,12 @@ export class Editor implements RightsHolder {
     else this.#socket.send(message);
   }
 
+  get isHeard(): boolean {
+    return this.#isHeard;
+  }
+
   close(code: number, reason: string): void {
+    this.#isHeard = false;
     this.#socket.close(code, reason);
   }
 
@@ -133,7 +152,6 @@ export class Editor implements RightsHolder {
   }
 
   ended({ reason, status }: TercetError): void {
-    this.#hasRights = false;
     // A node that cannot read its users sends the editor to another one.
     if (status >= 500) this.close(closeCodes.stopping, 'The node cannot tell whether you may read.');
     else this.close(closeCodes.notAllowed, reason);
@@ -154,34 +172,38 @@ export class Editor implements RightsHolder {
   }
 
   #arrived(message: Buffer, isBinary: boolean): void {
-    // Messages go on arriving until the client confirms the close.
-    if (!this.#hasRights) return;
     if (!isBinary) this.close(closeCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
-    else if (this.#waiting !== undefined) this.#waiting.push(message);
-    else this.#readInTurn(message);
+    else this.#inTurn(() => (this.#isHeard ? this.#understand(message) : undefined));
   }
 
-  #readInTurn(message: Uint8Array): void {
-    const turn = yieldIfDue(this.tenant);
-    if (turn === undefined) {
-      this.#read(message);
-      return;
-    }
-    this.#waiting = [message];
-    this.#socket.pause();
-    void turn.then(() => this.#goOn());
+  /** Runs work after the earlier messages, in a time slice. The connection rests while messages wait. */
+  #inTurn(work: () => Promise<void> | void): void {
+    this.#unread += 1;
+    if (this.#unread > 1) this.#socket.pause();
+    this.#reading = this.#reading
+      .then(() => yieldIfDue(this.tenant)?.then(work) ?? work())
+      .catch((error: unknown) => this.#refuse(error))
+      .then(() => {
+        this.#unread -= 1;
+        if (this.#unread === 0 && this.#socket.isPaused) this.#socket.resume();
+      });
   }
 
-  #read(message: Uint8Array): void {
-    try {
-      this.#understand(message);
-    } catch {
+  #refuse(error: unknown): void {
+    if (!this.#isHeard) return;
+    if (error instanceof TercetError && error.limit !== undefined) {
+      this.#context.countRefusal(error.limit);
+      this.close(closeCodes.tooMuch, error.reason);
+    } else if (error instanceof ThreadEnded) {
+      this.#context.onDefect(error);
+      this.close(closeCodes.stopping, 'The node could not read the message.');
+    } else {
       // The libraries throw errors of all kinds for bytes that they cannot read.
       this.close(closeCodes.notUnderstood, 'The message cannot be understood.');
     }
   }
 
-  #understand(message: Uint8Array): void {
+  #understand(message: Uint8Array): Promise<void> | void {
     const { page } = this.#context;
     const decoder = createDecoder(message);
     const kind = readVarUint(decoder);
@@ -189,91 +211,80 @@ export class Editor implements RightsHolder {
       case syncMessage: {
         const step = readVarUint(decoder);
         const bytes = readVarUint8Array(decoder);
-        if (step === messageYjsSyncStep1) {
-          this.#known = bytes;
-          this.send(answerTo(bytes, page.doc));
-        } else this.#edit(bytes, message, step);
-        return;
+        if (step !== messageYjsSyncStep1) return this.#edit(bytes, step === messageYjsSyncStep2);
+        this.#mustBeSummary(bytes);
+        this.#known = bytes;
+        return this.send(answerTo(bytes, page.doc));
       }
       case awarenessMessage:
-        this.#takePresence(readVarUint8Array(decoder));
-        return;
+        return this.#takePresence(readVarUint8Array(decoder));
       case awarenessQuestion:
-        this.#showEverybody();
-        return;
+        return this.#showEverybody();
       default:
         this.close(closeCodes.notUnderstood, `There are no messages of kind ${kind}.`);
     }
   }
 
-  #showEverybody(): void {
-    for (const message of presenceMessages(this.#context.page.awareness)) this.send(message);
+  /** A list of the authors or deletions of a text is read in one go. No text within the limit has a longer one. */
+  #mustBeSummary({ length }: Uint8Array): void {
+    if (length > this.#context.limits.piecesMax * summaryBytesOfPiece) throw tooManyPieces();
+  }
+
+  async #showEverybody(): Promise<void> {
+    for (const message of presenceMessages(this.#context.page.awareness)) {
+      this.send(message);
+      await yieldIfDue(this.tenant);
+      if (this.#socket.readyState !== this.#socket.OPEN) return;
+    }
   }
 
   #takePresence(update: Uint8Array): void {
     const { limits, page } = this.#context;
-    if (countOfPeople(update) > limits.presencesOfMessageMax) {
-      this.close(closeCodes.tooMuch, tooManyClients);
-      return;
-    }
+    if (countOfPeople(update) > limits.presencesOfMessageMax) throw tooManyClients();
     const news = newsIn(update, page.awareness, this.clients);
-    if (news.length > clientsMax) this.close(closeCodes.tooMuch, tooManyClients);
-    else if (news.some(({ state }) => state.length > limits.presenceBytesMax))
-      this.close(closeCodes.tooMuch, 'The presence of an editor is too large.');
-    else if (news.length > 0) applyAwarenessUpdate(page.awareness, updateOf(news), this);
+    if (news.length === 0) return;
+    const people = new Set([...this.clients, ...news.map(({ client }) => client)]).size;
+    if (Math.max(people, news.length) > clientsMax) throw tooManyClients();
+    for (const { state } of news)
+      if (state.length > limits.presenceBytesMax || isNestedDeeper(state, nodeLimits.jsonDepthMax))
+        throw tooMuch('livePresenceBytesMax', 'The presence of an editor is too large.');
+    const growth = Math.max(0, people * Math.max(...news.map(memoryOf)) - this.#presenceBytes);
+    const newcomers = news.filter(({ client }) => !page.awareness.meta.has(client)).length;
+    page.show(growth + newcomers * clientBytes, this);
+    this.#presenceBytes += growth;
+    applyAwarenessUpdate(page.awareness, updateOf(news), this);
   }
 
-  #edit(update: Uint8Array, message: Uint8Array, step: number): void {
+  /** @param isAnswer whether the editor answers the question for everything that the page lacks */
+  async #edit(update: Uint8Array, isAnswer: boolean): Promise<void> {
     const { page } = this.#context;
-    mustBeEdits(update);
-    if (this.#mayWrite === 'yes') {
-      const lack = page.lackOfRoom(update, this);
-      if (lack !== undefined) this.close(closeCodes.tooMuch, lack);
-      else if (step === messageYjsSyncStep2 && this.#known !== undefined)
-        page.reunite(update, this.#known, this);
-      else page.edit(update, this);
-      return;
-    }
-    // Editors who may only read send such messages, too, when they connect.
-    if (snapshotContainsUpdate(snapshot(page.doc), update)) return;
-    if (this.#mayWrite === 'unknown') this.#askFirst(message);
+    const edits = await stepsOf([update], this.tenant);
+    this.#mustBeSummary(edits.reach);
+    // Each editor answers when it connects, also one who may only read.
+    if ((isAnswer || this.#mayWrite === 'unknown') && (await page.has(edits, this))) return;
+    while (this.#mayWrite === 'unknown' && this.#isHeard) await this.#askForRight();
+    if (this.#mayWrite === 'yes') await page.edit(edits, this, isAnswer ? this.#known : undefined);
   }
 
-  /** Finds out whether this user may write. Until then all further messages wait. */
-  #askFirst(message: Uint8Array): void {
-    const judging = this.#context.page.refusalFor(this.principal);
-    if (judging === undefined) {
-      this.#mayWrite = 'yes';
-      this.#read(message);
-      return;
-    }
-    this.#waiting = [message];
-    this.#socket.pause();
+  async #askForRight(): Promise<void> {
     const rightsChanges = this.#rightsChanges;
-    judging
-      .then((refused) => {
-        if (rightsChanges !== this.#rightsChanges) return;
-        this.#mayWrite = refused === undefined ? 'yes' : 'no';
-        if (refused !== undefined) this.send(refusal(refused.reason));
-      })
-      .catch((error: unknown) => {
-        this.#context.onDefect(error);
-        this.close(closeCodes.stopping, 'The node cannot tell whether you may write.');
-      })
-      .finally(() => this.#goOn());
-  }
-
-  #goOn(): void {
-    const waiting = this.#waiting ?? [];
-    this.#waiting = undefined;
-    this.#socket.resume();
-    for (const message of waiting) this.#arrived(message as Buffer, true);
-    if (this.#waiting === undefined) this.#leaveLater?.();
+    try {
+      const refused = await this.#context.page.refusalFor(this.principal);
+      if (rightsChanges !== this.#rightsChanges) return;
+      this.#mayWrite = refused === undefined ? 'yes' : 'no';
+      if (refused !== undefined) this.send(refusal(refused.reason));
+    } catch (error) {
+      this.#context.onDefect(error);
+      this.close(closeCodes.stopping, 'The node cannot tell whether you may write.');
+    }
   }
 
   #shows({ added, removed, updated }: PresenceChange): void {
     for (const client of [...added, ...updated]) this.clients.add(client);
     for (const client of removed) this.clients.delete(client);
-    if (this.clients.size > clientsMax) this.close(closeCodes.tooMuch, tooManyClients);
   }
+}
+
+function tooManyClients(): TercetError {
+  return tooMuch('livePresenceBytesMax', 'One connection shows too many editors.');
 }

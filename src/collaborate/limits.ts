@@ -1,14 +1,16 @@
 /** Limits of live editing, in memory and time. */
 
+import { limits } from '../config.ts';
+import { failure, type TercetError } from '../errors.ts';
+
 export const liveLimits = {
-  /** One message of an editor. The first one after a long time offline may bring a whole text. */
-  messageBytesMax: 4_000_000,
-  /** The state of one document in Yjs, which includes the text that was deleted. */
-  stateBytesMax: 4_000_000,
-  pagesMax: 10_000,
-  editorsOfPageMax: 500,
-  /** The name, the cursor and other things that an editor shows to the others while it is connected. */
-  presenceBytesMax: 65_536,
+  messageBytesMax: limits.liveMessageBytesMax,
+  stateBytesMax: limits.liveStateBytesMax,
+  piecesMax: limits.livePiecesMax,
+  editTimeMsMax: limits.liveEditTimeMsMax,
+  pagesMax: limits.liveDocumentsMax,
+  editorsOfPageMax: limits.liveEditorsMax,
+  presenceBytesMax: limits.livePresenceBytesMax,
   /** The people of whom one message tells. Editors send back the presence of everybody else. */
   presencesOfMessageMax: 50_000,
   /** So many editors of a page hear of each change at once. */
@@ -40,3 +42,11 @@ export const liveLimits = {
 } as const;
 
 export type LiveLimits = { readonly [Name in keyof typeof liveLimits]: number };
+
+export function tooMuch(limit: keyof typeof limits, reason: string): TercetError {
+  return failure('too_large', reason, { limit });
+}
+
+export function tooManyPieces(): TercetError {
+  return tooMuch('livePiecesMax', 'The text and its history have more pieces than livePiecesMax allows.');
+}

@@ -36,16 +36,14 @@ export function editMessage(update: Uint8Array): Uint8Array {
 }
 
 /** The presence of these people, or of everybody. */
-export function presenceMessages(
+export function* presenceMessages(
   awareness: Awareness,
   clients: readonly number[] = [...awareness.getStates().keys()],
-): readonly Uint8Array[] {
-  const messages: Uint8Array[] = [];
+): Generator<Uint8Array> {
   for (let at = 0; at < clients.length; at += peopleOfMessageMax) {
     const update = encodeAwarenessUpdate(awareness, clients.slice(at, at + peopleOfMessageMax));
-    messages.push(written(awarenessMessage, (encoder) => writeVarUint8Array(encoder, update)));
+    yield written(awarenessMessage, (encoder) => writeVarUint8Array(encoder, update));
   }
-  return messages;
 }
 
 /** The editors of an awareness event, by the numbers that Yjs gives them. */

@@ -17,14 +17,7 @@ import {
   encodeAwarenessUpdate,
   removeAwarenessStates,
 } from 'y-protocols/awareness';
-import {
-  applyUpdate,
-  type Doc,
-  decodeSnapshot,
-  encodeSnapshot,
-  encodeStateAsUpdate,
-  encodeStateVector,
-} from 'yjs';
+import { type Doc, decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, encodeStateVector } from 'yjs';
 import { formatOnBehalfOf } from '../access/on-behalf-of.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -73,8 +66,10 @@ export interface OtherNodesContext {
   readonly editors: () => Iterable<{ readonly clients: ReadonlySet<number>; readonly principal: Principal }>;
   /** The stored revisions that the page has taken in. */
   readonly taken: () => Taken;
-  /** Takes the edits of another node. @param known the state vector of that node */
-  readonly reunite: (update: Uint8Array, known: Uint8Array, node: OtherNode) => void;
+  /** Takes the edits of another node. @param known the state vector of a node that has made them apart */
+  readonly edit: (updates: readonly Uint8Array[], node: OtherNode, known?: Uint8Array) => Promise<void>;
+  /** Runs work in a time slice, while no edits are half applied. */
+  readonly inTurn: <Result>(work: () => Result) => Promise<Result>;
   /** Another node with the page open has these revisions in it, and so has this node now. */
   readonly onTaken: (taken: Taken) => void;
   readonly onDefect: (error: unknown) => void;
@@ -136,19 +131,21 @@ export class OtherNodes {
   }
 
   /** Shows the editors of this node to another one. */
-  #introduce(node: OtherNode): void {
-    const { awareness, editors } = this.#context;
-    for (const { clients, principal } of editors()) {
-      if (clients.size === 0) continue;
-      const shown = encodeAwarenessUpdate(awareness, [...clients]);
-      void this.#send(node, presenceWord, shown, formatOnBehalfOf(principal));
-    }
+  async #introduce(node: OtherNode): Promise<void> {
+    const { awareness, editors, inTurn } = this.#context;
+    for (const { clients, principal } of [...editors()])
+      await inTurn(() => {
+        if (clients.size === 0 || node.state !== 'open') return;
+        const shown = encodeAwarenessUpdate(awareness, [...clients]);
+        void this.#send(node, presenceWord, shown, formatOnBehalfOf(principal));
+      });
   }
 
   /** Lets another node store the page. Returns whether it has done so. */
   async storeAt(name: string): Promise<boolean> {
+    const { doc, inTurn } = this.#context;
     const edits = createEncoder();
-    writeVarUint8Array(edits, encodeStateAsUpdate(this.#context.doc));
+    writeVarUint8Array(edits, await inTurn(() => encodeStateAsUpdate(doc)));
     return (await this.#send(this.#node(name), storeWord, toUint8Array(edits))) !== undefined;
   }
 
@@ -160,27 +157,16 @@ export class OtherNodes {
   }
 
   /** Answers a frame of another node. */
-  serve(from: string, { bytes, onBehalfOf, word }: Frame): Uint8Array {
-    const { author, awareness, doc, taken } = this.#context;
+  async serve(from: string, { bytes, onBehalfOf, word }: Frame): Promise<Uint8Array> {
+    const { awareness, edit, inTurn } = this.#context;
     const node = this.#node(from);
     switch (word) {
-      case joinWord: {
-        const { revisions, state } = taken();
-        const answer = createEncoder();
-        writeVarUint(answer, 1);
-        writeVarString(answer, author());
-        writeVarString(answer, revisions);
-        writeVarUint8Array(answer, encodeStateAsUpdate(doc, bytes));
-        writeVarUint8Array(answer, encodeStateVector(doc));
-        if (state !== undefined) writeVarUint8Array(answer, encodeSnapshot(state));
-        this.#became(node, 'open');
-        this.#introduce(node);
-        return toUint8Array(answer);
-      }
+      case joinWord:
+        return inTurn(() => this.#welcome(node, bytes));
       case editWord:
       case storeWord:
         node.author = onBehalfOf;
-        applyEdits(doc, bytes, node);
+        await edit(updatesIn(bytes), node);
         return takenAnswer;
       case presenceWord:
         node.shown = onBehalfOf;
@@ -192,6 +178,23 @@ export class OtherNodes {
     }
   }
 
+  /** The answer to a node that joins. @param known its state vector */
+  #welcome(node: OtherNode, known: Uint8Array): Uint8Array {
+    if (this.#isClosed) return closedAnswer;
+    const { author, doc, onDefect, taken } = this.#context;
+    const { revisions, state } = taken();
+    const answer = createEncoder();
+    writeVarUint(answer, 1);
+    writeVarString(answer, author());
+    writeVarString(answer, revisions);
+    writeVarUint8Array(answer, encodeStateAsUpdate(doc, known));
+    writeVarUint8Array(answer, encodeStateVector(doc));
+    if (state !== undefined) writeVarUint8Array(answer, encodeSnapshot(state));
+    this.#became(node, 'open');
+    this.#introduce(node).catch(onDefect);
+    return toUint8Array(answer);
+  }
+
   #node(name: string): OtherNode {
     const known = this.#nodes.get(name);
     if (known !== undefined) return known;
@@ -201,7 +204,7 @@ export class OtherNodes {
   }
 
   async #join(node: OtherNode): Promise<void> {
-    const { doc, onTaken, reunite } = this.#context;
+    const { doc, edit, inTurn, onDefect, onTaken } = this.#context;
     const answer = await this.#send(node, joinWord, encodeStateVector(doc));
     if (answer === undefined || this.#isClosed) return;
     const decoder = createDecoder(answer);
@@ -210,15 +213,15 @@ export class OtherNodes {
     const revisions = readVarString(decoder);
     const update = readVarUint8Array(decoder);
     const known = readVarUint8Array(decoder);
-    reunite(update, known, node);
-    onTaken({
-      revisions,
-      state: hasContent(decoder) ? decodeSnapshot(readVarUint8Array(decoder)) : undefined,
+    const state = hasContent(decoder) ? decodeSnapshot(readVarUint8Array(decoder)) : undefined;
+    await edit([update], node, known);
+    await inTurn(() => {
+      if (this.#isClosed) return;
+      onTaken({ revisions, state });
+      this.#became(node, 'open');
+      this.#sendEdit(node, encodeStateAsUpdate(doc, known));
+      this.#introduce(node).catch(onDefect);
     });
-    const lacking = encodeStateAsUpdate(doc, known);
-    this.#became(node, 'open');
-    this.#sendEdit(node, lacking);
-    this.#introduce(node);
   }
 
   /** Edits of one moment go together, as do those that come while many frames are on their way. */
@@ -282,12 +285,11 @@ export class OtherNodes {
   }
 }
 
-/** Applies the edits of one frame. Editors get them as one. */
-function applyEdits(doc: Doc, bytes: Uint8Array, origin: OtherNode): void {
-  const decoder = createDecoder(bytes);
-  doc.transact(() => {
-    while (hasContent(decoder)) applyUpdate(doc, readVarUint8Array(decoder), origin);
-  }, origin);
+function updatesIn(frame: Uint8Array): readonly Uint8Array[] {
+  const decoder = createDecoder(frame);
+  const updates: Uint8Array[] = [];
+  while (hasContent(decoder)) updates.push(readVarUint8Array(decoder));
+  return updates;
 }
 
 export function closedPage(): Uint8Array {

@@ -1,14 +1,13 @@
 /**
- * Counts the memory of open pages by user. An editor pays for the growth that its edits cause. The user who opened a page pays for
- * the rest of it. So a user who has used up his share cannot stop the people who edit a document with him.
+ * Counts the memory of open pages by user. An editor pays for its presence and for the growth that its edits cause. The user who opened
+ * a page pays for the rest of it. So a user who has used up his share cannot stop the people who edit a document with him.
  */
 
-import type { Doc } from 'yjs';
 import { failure, type TercetError } from '../errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 
-/** About the heap that Yjs needs for a run of characters that were typed together, apart from the characters. */
-const pieceBytes = 250;
+/** A user who has used up his share may still watch a document, and show so much of himself there. */
+const freePresenceBytes = 8_000;
 
 export class MemoryShares {
   readonly #bytesMax: number;
@@ -37,7 +36,9 @@ export class MemoryShares {
 export class PageMemory {
   readonly #shares: MemoryShares;
   readonly #paid = new Map<Tenant, number>();
-  #pieces = 0;
+  readonly #presence = new Map<Tenant, number>();
+  #textBytes = 0;
+  #isReleased = false;
 
   constructor(shares: MemoryShares) {
     this.#shares = shares;
@@ -48,18 +49,31 @@ export class PageMemory {
   }
 
   /** @param user undefined for a page that another node has asked for */
-  grew(doc: Doc, updateBytes: number, user: Tenant | undefined): void {
-    let pieces = 0;
-    for (const { length } of doc.store.clients.values()) pieces += length;
-    const bytes = updateBytes + Math.max(0, pieces - this.#pieces) * pieceBytes;
-    this.#pieces = Math.max(pieces, this.#pieces);
-    if (user === undefined) return;
-    this.#paid.set(user, (this.#paid.get(user) ?? 0) + bytes);
-    this.#shares.add(user, bytes);
+  grew(textBytes: number, user: Tenant | undefined): void {
+    const bytes = Math.max(0, textBytes - this.#textBytes);
+    this.#textBytes += bytes;
+    if (user !== undefined) this.#pay(user, bytes);
+  }
+
+  /** Whether the user needs room in his share for so much more presence. */
+  isBeyondFree(bytes: number, user: Tenant): boolean {
+    return bytes > 0 && (this.#presence.get(user) ?? 0) + bytes > freePresenceBytes;
+  }
+
+  /** @param bytes negative when a presence ends */
+  showed(bytes: number, user: Tenant): void {
+    this.#presence.set(user, (this.#presence.get(user) ?? 0) + bytes);
+    this.#pay(user, bytes);
   }
 
   release(): void {
-    for (const [user, bytes] of this.#paid) this.#shares.add(user, -bytes);
-    this.#paid.clear();
+    for (const [user, bytes] of this.#paid) this.#pay(user, -bytes);
+    this.#isReleased = true;
+  }
+
+  #pay(user: Tenant, bytes: number): void {
+    if (this.#isReleased) return;
+    this.#paid.set(user, (this.#paid.get(user) ?? 0) + bytes);
+    this.#shares.add(user, bytes);
   }
 }

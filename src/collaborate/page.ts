@@ -7,26 +7,15 @@
  * 2. A page stays in memory until everything is stored and its last editor has been away for some time.
  */
 
+import { uint32 } from 'lib0/random';
 import { Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
-import {
-  applyUpdate,
-  createSnapshot,
-  type Doc,
-  decodeStateVector,
-  decodeUpdate,
-  encodeStateAsUpdate,
-  parseUpdateMeta,
-  snapshot,
-} from 'yjs';
+import { type Doc, encodeSnapshot, encodeStateAsUpdate, snapshot } from 'yjs';
 import { formatOnBehalfOf, parseOnBehalfOf } from '../access/on-behalf-of.ts';
+import type { InputOf } from '../database/conflicts/merge-jobs.ts';
+import { runJob, textWeight } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
-import type { Digest, Revision } from '../document/graph/revision.ts';
-import { addVersion } from '../document/text/live-history.ts';
-import { emptyText } from '../document/text/live-text.ts';
-import { takeBackGuesses } from '../document/text/returning-text.ts';
-import { noteClashes } from '../document/text/text-clashes.ts';
-import { editsOfAll } from '../document/text/text-states.ts';
+import type { EditSteps } from '../document/text/edit-steps.ts';
 import { failure, TercetError } from '../errors.ts';
 import { pause, waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -34,8 +23,9 @@ import type { Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from '../services/services.ts';
 import { Audience } from './audience.ts';
 import { Editor } from './editor.ts';
-import type { LiveLimits } from './limits.ts';
+import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
 import { type PresenceChange, refusal } from './messages.ts';
+import { OpenText, stepsOf } from './open-text.ts';
 import { type Frame, OtherNode, OtherNodes } from './other-nodes.ts';
 import type { PageMemory } from './page-memory.ts';
 import { Saving } from './saving.ts';
@@ -52,7 +42,6 @@ export interface PageContext {
   readonly id: string;
   readonly node: string;
   readonly clock: Clock;
-  readonly digest: Digest;
   readonly limits: LiveLimits;
   readonly documentBytesMax: number;
   /** The user who has opened the page. Undefined when another node has asked for it. */
@@ -73,11 +62,13 @@ export interface PageContext {
 export class Page {
   readonly database: Database;
   readonly id: string;
-  readonly doc: Doc = emptyText();
+  readonly #text = new OpenText();
+  readonly doc: Doc = this.#text.doc;
   readonly awareness = new Awareness(this.doc);
   /** Resolves when the stored state is in the page. Rejects when it cannot be read; the page is then of no use. */
   readonly loaded: Promise<void>;
   readonly #context: PageContext;
+  readonly #tenant: Tenant;
   readonly #editors = new Set<Editor>();
   readonly #audience: Audience;
   readonly #stored: StoredText;
@@ -86,9 +77,9 @@ export class Page {
   #isLoaded = false;
   #takingIn: Promise<void> | undefined;
   #isFollowing = false;
-  /** The state needs no more room than this. */
-  #bytesMax = 0;
-  #unplacedBytes = 0;
+  /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
+  #amending = Promise.resolve();
+  readonly #versionAuthor = uint32();
   /** Counts the edits that people made, here or on other nodes. */
   #edits = 0;
   /** The value of `#edits` when everything was stored. */
@@ -105,12 +96,14 @@ export class Page {
   constructor(context: PageContext) {
     this.#context = context;
     const { clock, database, id, limits } = context;
+    const tenant = `database:${database.name}` as const;
+    this.#tenant = tenant;
     this.database = database;
     this.id = id;
     // The node itself is no editor.
     this.awareness.setLocalState(null);
-    this.#audience = new Audience({ editors: this.#editors, awareness: this.awareness, clock, limits });
-    this.#stored = new StoredText(context);
+    this.#audience = new Audience({ editors: this.#editors, awareness: this.awareness, tenant, ...context });
+    this.#stored = new StoredText(context, this.#text);
     this.#others = new OtherNodes({
       ...context,
       page: { database: database.name, id },
@@ -118,7 +111,8 @@ export class Page {
       awareness: this.awareness,
       author: () => this.#author,
       editors: () => this.#editors,
-      reunite: (update, known, node) => this.#unite(update, known, node),
+      edit: async (updates, node, known) => this.edit(await stepsOf(updates, tenant), node, known),
+      inTurn: (work) => this.#text.inTurn(tenant, work),
       taken: () => this.#stored.taken,
       onTaken: (taken) => this.#stored.adopt(taken),
       onChange: () => this.#saving.lookAgain(),
@@ -134,6 +128,10 @@ export class Page {
     this.doc.on('update', (update: Uint8Array, origin: unknown) => this.#edited(update, origin));
     this.awareness.on('update', (change: PresenceChange, origin: unknown) => this.#moved(change, origin));
     this.loaded = this.#load();
+  }
+
+  get opener(): Tenant | undefined {
+    return this.#context.opener;
   }
 
   get editors(): ReadonlySet<Editor> {
@@ -175,42 +173,95 @@ export class Page {
     return this.#editors.size === 0 && this.#others.open.length === 0 && this.#edits > this.#versionEdits;
   }
 
-  lackOfRoom(update: Uint8Array, { tenant }: Editor): string | undefined {
-    if (!this.#hasRoomFor(update)) return 'The text and its history are too long.';
-    return this.#context.refusalOfMemory(tenant)?.reason;
+  has(edits: EditSteps, { tenant }: Editor): Promise<boolean> {
+    return this.#text.inTurn(tenant, () => this.#text.has(edits));
   }
 
-  #hasRoomFor(update: Uint8Array): boolean {
-    const { stateBytesMax } = this.#context.limits;
-    if (this.#bytesMax + update.length <= stateBytesMax) return true;
-    // Edits need less room together than one by one.
-    this.#bytesMax = encodeStateAsUpdate(this.doc).length;
-    return this.#bytesMax + update.length <= stateBytesMax;
+  show(bytes: number, { tenant }: Editor): void {
+    const { memory } = this.#context;
+    if (memory.isBeyondFree(bytes, tenant)) this.#mustHaveShare(tenant);
+    memory.showed(bytes, tenant);
   }
 
-  /** @throws Error when the bytes are no edit */
-  edit(update: Uint8Array, editor: Editor): void {
-    this.#author = formatOnBehalfOf(editor.principal);
-    applyUpdate(this.doc, update, editor);
-    this.#countUnplaced(update, editor);
+  #mustHaveShare(user: Tenant): void {
+    const refused = this.#context.refusalOfMemory(user);
+    if (refused !== undefined) throw refused;
   }
 
-  /** Takes what an editor has that was not connected for some time. @param known the state vector of the editor */
-  reunite(update: Uint8Array, known: Uint8Array, editor: Editor): void {
-    this.#author = formatOnBehalfOf(editor.principal);
-    this.#unite(update, known, editor);
-    this.#countUnplaced(update, editor);
+  /**
+   * @param known the state vector of a sender that has made the edits apart. The lines that both sides have changed get a note
+   * @throws TercetError when an editor exceeds a limit; Error of any kind when the edits do not fit together
+   */
+  edit(edits: EditSteps, origin: Editor | OtherNode, known?: Uint8Array): Promise<void> {
+    const tenant = origin instanceof Editor ? origin.tenant : this.#tenant;
+    const apply = () =>
+      origin instanceof Editor ? this.#applyOf(origin, edits) : this.#text.apply(edits, { origin, tenant });
+    if (known === undefined) return this.#text.inTurn(tenant, apply);
+    return this.#amend(async () => {
+      const reunion = await this.#text.inTurn(tenant, async () => {
+        const [before, count] = [snapshot(this.doc), this.#edits];
+        await apply();
+        if (before.sv.size === 0 || this.#edits === count) return undefined;
+        const lineage = origin instanceof Editor ? this.#stored.lineage : undefined;
+        return { before: encodeSnapshot(before), after: encodeSnapshot(snapshot(this.doc)), lineage };
+      });
+      if (reunion !== undefined)
+        await this.#addOwn('reunionEdits', (page) => ({ ...reunion, page, known, reach: edits.reach }));
+    });
   }
 
-  /** Yjs keeps edits that follow unknown ones, and tells nobody of them. */
-  #countUnplaced(update: Uint8Array, { tenant }: Editor): void {
-    const { pendingDs, pendingStructs } = this.doc.store;
-    const bytes = (pendingStructs?.update.length ?? 0) + (pendingDs?.length ?? 0);
-    const growth = Math.min(update.length, Math.max(0, bytes - this.#unplacedBytes));
-    this.#unplacedBytes = bytes;
-    if (growth === 0) return;
-    this.#bytesMax += growth;
-    this.#context.memory.grew(this.doc, growth, tenant);
+  async #applyOf(editor: Editor, edits: EditSteps): Promise<void> {
+    const { limits, memory } = this.#context;
+    const { principal, tenant } = editor;
+    const text = this.#text;
+    const mustGoOn = (spentMs: number, more = 0) => {
+      if (!editor.isHeard) throw failure('forbidden', 'The editor is closed.');
+      if (text.pieces + more > limits.piecesMax) throw tooManyPieces();
+      if (spentMs > limits.editTimeMsMax)
+        throw tooMuch('liveEditTimeMsMax', 'The change takes longer than liveEditTimeMsMax allows.');
+    };
+    mustGoOn(0, edits.pieces);
+    if (text.isLongerThan(limits.stateBytesMax - edits.bytes))
+      throw tooMuch('liveStateBytesMax', 'The text and its history are too long.');
+    this.#mustHaveShare(tenant);
+    this.#author = formatOnBehalfOf(principal);
+    try {
+      await text.apply(edits, { origin: editor, tenant, mustGoOn });
+    } finally {
+      // Edits that follow unknown ones take memory without a change of the text.
+      memory.grew(text.memoryBytes, tenant);
+    }
+  }
+
+  /** Runs work that ends with edits of the node, after all earlier such work. */
+  #amend(work: () => Promise<void>): Promise<void> {
+    const amending = this.#amending.then(work);
+    // The caller hears of a failure.
+    this.#amending = amending.catch(() => {});
+    return amending;
+  }
+
+  /**
+   * Lets a thread make edits in a copy of the page, and adds them. If that fails, the text goes on without them.
+   * @returns the number by which {@link #edits} has grown through them
+   */
+  async #addOwn<Name extends 'reunionEdits' | 'versionEdits'>(
+    name: Name,
+    inputOf: (page: Uint8Array) => InputOf<Name>,
+  ): Promise<number> {
+    const [tenant, text] = [this.#tenant, this.#text];
+    const read = () => ({ input: inputOf(encodeStateAsUpdate(this.doc)), weight: text.bytes * textWeight });
+    try {
+      const edits = (await runJob({ tenant, name, read })) as EditSteps;
+      return await text.inTurn(tenant, async () => {
+        const count = this.#edits;
+        await text.apply(edits, { origin: this, tenant });
+        return this.#edits - count;
+      });
+    } catch (error) {
+      this.#context.onFailure(error, this);
+      return 0;
+    }
   }
 
   /** Asks the functions of design documents whether this user may write the document. Returns no promise if there are none. */
@@ -221,7 +272,7 @@ export class Page {
   async #judge(principal: Principal): Promise<TercetError | undefined> {
     for (let attempt = 0; attempt < overtakenMax; attempt++) {
       if (!this.#stored.isTaken) await this.#takeIn();
-      const edit = await this.#stored.edit(this.doc);
+      const edit = await this.#stored.edit();
       if (edit !== undefined) return this.database.refusalOf(signed(edit, principal));
     }
     throw overtaken();
@@ -238,7 +289,7 @@ export class Page {
     }
   }
 
-  serve(from: string, frame: Frame): Uint8Array {
+  serve(from: string, frame: Frame): Promise<Uint8Array> {
     return this.#others.serve(from, frame);
   }
 
@@ -251,7 +302,6 @@ export class Page {
     this.#cancelDrop?.();
     this.#saving.close();
     this.#others.close();
-    this.#audience.flush();
     for (const editor of this.#editors) editor.close(code, reason);
     this.doc.destroy();
     this.#context.memory.release();
@@ -264,7 +314,7 @@ export class Page {
     while (!this.#isLoaded && !this.doc.isDestroyed) {
       if (this.#stored.isTaken) {
         const edits = this.#edits;
-        const isStored = await this.#stored.hasAllOf(this.doc);
+        const isStored = await this.#stored.hasAll();
         this.#isLoaded = true;
         if (!this.doc.isDestroyed && (!isStored || this.#edits > edits)) this.#saving.changed();
       } else await this.#takeIn();
@@ -274,40 +324,30 @@ export class Page {
     this.#dropLater();
   }
 
-  /** Adds edits that were made apart, and notes the lines that both sides have changed. */
-  #unite(update: Uint8Array, known: Uint8Array, origin: Editor | OtherNode): void {
-    const before = snapshot(this.doc);
-    applyUpdate(this.doc, update, origin);
-    const { digest } = this.#context;
-    const { ds } = decodeUpdate(update);
-    const theirs = createSnapshot(ds, decodeStateVector(known));
-    // The person may have typed since the editor told its state.
-    const editor = editsOfAll([theirs, createSnapshot(ds, parseUpdateMeta(update).to)]);
-    const hasRevision = (revision: Revision) => this.#stored.shows(revision);
-    // Two nodes would each take back the guess of the other one.
-    if (origin instanceof Editor && takeBackGuesses(this.doc, { page: before, editor, hasRevision }, digest))
-      return;
-    noteClashes(this.doc, [before, theirs], digest);
-  }
-
   /** Adds a version to the history, once a minute while people edit, and when the last one has left. */
-  #addVersion(): void {
+  async #addVersion(): Promise<void> {
     const { clock, limits } = this.#context;
     if (clock.monotonic() - this.#versionAtMs < limits.versionMs && !this.#lacksVersion) return;
     this.#versionAtMs = clock.monotonic();
-    const by = parseOnBehalfOf(this.#author)?.name;
-    addVersion(this.doc, {
+    const user = parseOnBehalfOf(this.#author)?.name;
+    const version = {
+      client: this.#versionAuthor,
       timeMs: clock.now(),
-      by: by === undefined ? [] : [by],
-      nameOf: (client) => this.#names.get(client),
+      by: user === undefined ? [] : [user],
+    };
+    let named = this.#edits;
+    const own = await this.#addOwn('versionEdits', (page) => {
+      named = this.#edits;
+      const authors = [...this.#names].filter(([client]) => this.doc.store.clients.has(client));
+      return { ...version, page, names: new Map(authors) };
     });
-    this.#versionEdits = this.#edits;
+    this.#versionEdits = named + own;
   }
 
   /** The page may still lack something afterwards, because the document can change meanwhile. */
   #takeIn(): Promise<void> {
     this.#takingIn ??= this.#stored
-      .takeIn(this.doc, {
+      .takeIn({
         mustHaveRoom: () => this.#mustHaveRoom(),
         onTaken: (isSame) => this.#tookIn(isSame),
       })
@@ -338,8 +378,7 @@ export class Page {
 
   #edited(update: Uint8Array, origin: unknown): void {
     const { memory, opener } = this.#context;
-    this.#bytesMax += update.length;
-    memory.grew(this.doc, update.length, origin instanceof Editor ? origin.tenant : opener);
+    memory.grew(this.#text.memoryBytes, origin instanceof Editor ? origin.tenant : opener);
     this.#audience.edited(update, origin);
     if (origin === storedOrigin) return;
     this.#edits += 1;
@@ -368,9 +407,13 @@ export class Page {
       if (!this.#stored.isTaken) await this.#takeIn();
       if (this.doc.isDestroyed) return;
       if (this.#edits === this.#storedEdits && !this.#lacksVersion) return;
-      this.#addVersion();
-      const [edits, state] = [this.#edits, snapshot(this.doc)];
-      const edit = await this.#stored.edit(this.doc);
+      await this.#amend(() => this.#addVersion());
+      const { editing, edits, state } = await this.#text.inTurn(this.#tenant, () => ({
+        edits: this.#edits,
+        state: snapshot(this.doc),
+        editing: this.doc.isDestroyed ? undefined : this.#stored.edit(),
+      }));
+      const edit = await editing;
       if (edit === undefined) continue;
       const outcome = await this.#write(edit);
       if (outcome !== 'elsewhere' && outcome.kind === 'failed') {

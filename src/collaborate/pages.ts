@@ -7,7 +7,6 @@ import { WebSocketServer } from 'ws';
 import { withoutWaiting } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { Digest } from '../document/graph/revision.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
@@ -23,11 +22,13 @@ import { Page } from './page.ts';
 import { MemoryShares, PageMemory } from './page-memory.ts';
 import { watchDocuments } from './watching.ts';
 
+/** A user may open this part of the pages that the others leave. */
+const shareOfUser = 0.9;
+
 export interface PagesContext {
   readonly node: string;
   readonly databases: Databases;
   readonly clock: Clock;
-  readonly digest: Digest;
   readonly log: Log;
   readonly documentBytesMax: number;
   readonly memoryOfUserBytesMax: number;
@@ -76,13 +77,13 @@ export class Pages implements Collaboration {
   }
 
   async join(database: Database, id: string, arriving: ArrivingEditor): Promise<void> {
-    const { holdRights, principal, request, takeOver, tenant } = arriving;
+    const { countRefusal, holdRights, principal, request, takeOver, tenant } = arriving;
     const page = this.#page(database, id, tenant);
     await page.loaded;
     if (this.#open.get(database)?.pages.get(id) !== page) throw stopping();
-    if (page.editors.size >= this.#limits.editorsOfPageMax)
+    if (page.editors.size >= this.#limits.editorsOfPageMax && !freesSeat(page, tenant))
       throw failure('service_unavailable', `${page.editors.size} people edit this document already.`, {
-        limit: 'editorsOfPageMax',
+        limit: 'liveEditorsMax',
       });
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
@@ -91,6 +92,7 @@ export class Pages implements Collaboration {
         page,
         principal: principal(),
         tenant,
+        countRefusal,
         onDefect,
         limits: this.#limits,
       });
@@ -112,7 +114,7 @@ export class Pages implements Collaboration {
   async #storeFor(from: string, database: Database, frame: Frame): Promise<Uint8Array> {
     const page = this.#page(database, frame.id);
     await page.loaded;
-    const answer = page.serve(from, frame);
+    const answer = await page.serve(from, frame);
     await page.saveNow();
     // A page that was closed meanwhile may not have stored the edits.
     return page.doc.isDestroyed ? closedPage() : answer;
@@ -151,9 +153,11 @@ export class Pages implements Collaboration {
     if (this.#isClosing) throw stopping();
     const known = this.#open.get(database)?.pages.get(id);
     if (known !== undefined) return known;
-    if (this.#all().length >= this.#limits.pagesMax)
+    const all = this.#all();
+    const own = opener === undefined ? 0 : all.filter((page) => page.opener === opener).length;
+    if (own >= (this.#limits.pagesMax - all.length + own) * shareOfUser)
       throw failure('service_unavailable', 'Too many documents are open for live editing on this node.', {
-        limit: 'pagesMax',
+        limit: 'liveDocumentsMax',
       });
     const refused = this.#refusalOfMemory(opener);
     if (refused !== undefined) throw refused;
@@ -229,6 +233,17 @@ export class Pages implements Collaboration {
       this.#beatLater();
     });
   }
+}
+
+/** Closes an editor of the user who has most of them on the page, if the newcomer has fewer even then. */
+function freesSeat({ editors }: Page, newcomer: Tenant): boolean {
+  const seats = new Map<Tenant, Editor[]>();
+  const seated = [...editors].filter(({ isHeard }) => isHeard);
+  for (const editor of seated) seats.set(editor.tenant, [editor, ...(seats.get(editor.tenant) ?? [])]);
+  const [most = []] = [...seats.values()].sort((a, b) => b.length - a.length);
+  if (most.length <= (seats.get(newcomer)?.length ?? 0) + 1) return false;
+  most[0]!.close(closeCodes.stopping, 'Another user needs the place: connect again.');
+  return true;
 }
 
 function stopping(): TercetError {

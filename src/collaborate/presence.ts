@@ -7,6 +7,9 @@ import { createDecoder, readVarUint, readVarUint8Array } from 'lib0/decoding';
 import { createEncoder, toUint8Array, writeVarUint, writeVarUint8Array } from 'lib0/encoding';
 import type { Awareness } from 'y-protocols/awareness';
 
+const beforeValues = new Set(Buffer.from('[{,'));
+const valueBytes = 64;
+
 interface Presence {
   readonly client: number;
   readonly clock: number;
@@ -33,6 +36,11 @@ export function newsIn(
     if (own.has(client) || clock > (meta.get(client)?.clock ?? 0)) news.push({ client, clock, state });
   }
   return news;
+}
+
+/** About the heap that a presence needs once it is parsed. */
+export function memoryOf({ state }: Presence): number {
+  return state.reduce((bytes, byte) => bytes + (beforeValues.has(byte) ? valueBytes : 1), 0);
 }
 
 export function countOfPeople(update: Uint8Array): number {

@@ -6,38 +6,35 @@
  * document, and a node may read an old replica.
  */
 
-import {
-  applyUpdate,
-  type Doc,
-  decodeSnapshot,
-  encodeSnapshot,
-  encodeStateAsUpdate,
-  type Snapshot,
-  snapshot,
-} from 'yjs';
+import { decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, type Snapshot, snapshot } from 'yjs';
 import { beyondBudget, runJob, textWeight } from '../database/conflicts/merge-queue.ts';
 import { contentBytesMax } from '../database/conflicts/merge-sides.ts';
 import type { Database } from '../database/database.ts';
 import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
 import type { BodyRecord } from '../database/storage/records.ts';
-import type { PageAndDocument } from '../database/text/page-text.ts';
+import type { Lineage, PageAndDocument, StoredEdits } from '../database/text/page-text.ts';
 import { recordOf } from '../database/writing/edited-revision.ts';
 import type { AttachmentStub } from '../document/document.ts';
 import { encodeGraph } from '../document/graph/graph-codec.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { emptyGraph, indexOfRevision } from '../document/graph/revision-graph.ts';
-import { commonAncestor } from '../document/merge/resolve.ts';
 import { includes, storedText } from '../document/text/live-text.ts';
 import { failure } from '../errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
+import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
+import type { OpenText } from './open-text.ts';
 
 /** Marks changes of a page that came from its stored document. */
 export const storedOrigin = 'stored';
+
+/** Editors fill a page up to its limits. Versions, merges and the editors of other nodes add to that, and the page must still open. */
+const piecesHeadroom = 1.25;
 
 export interface StoredTextContext {
   readonly database: Database;
   readonly id: string;
   readonly documentBytesMax: number;
+  readonly limits: LiveLimits;
 }
 
 /** The stored part of a page. */
@@ -57,6 +54,7 @@ interface Taking {
 
 export class StoredText {
   readonly #context: StoredTextContext;
+  readonly #text: OpenText;
   readonly #tenant: Tenant;
   #taken: Taken | undefined;
   /** The leaves whose text the page has. Undefined while only another node knows which sides of a conflict these are. */
@@ -64,8 +62,9 @@ export class StoredText {
   /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
   #own: Revision | undefined;
 
-  constructor(context: StoredTextContext) {
+  constructor(context: StoredTextContext, text: OpenText) {
     this.#context = context;
+    this.#text = text;
     this.#tenant = `database:${context.database.name}`;
   }
 
@@ -80,12 +79,10 @@ export class StoredText {
     if (taken.revisions !== '' && !taken.revisions.includes(',')) this.#show([taken.revisions as Revision]);
   }
 
-  /** Whether the page has the changes of this revision. */
-  shows(revision: Revision): boolean {
+  get lineage(): Lineage {
     const { database, id } = this.#context;
     const graph = database.preview((turn) => turn.head(id)?.graph);
-    if (graph === undefined) return false;
-    return this.#shown?.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision) === true;
+    return { graph: graph && encodeGraph(graph), shown: this.#shown ?? [] };
   }
 
   /** Whether the page has everything that is stored now. */
@@ -98,44 +95,56 @@ export class StoredText {
   }
 
   /** Whether the document has every edit of the page. */
-  async hasAllOf(doc: Doc): Promise<boolean> {
+  async hasAll(): Promise<boolean> {
     const { database, id } = this.#context;
     const found = database.read(id, { conflicts: true });
     if (found.kind !== 'found' || (found.document.conflicts ?? []).length > 0) return false;
-    const input = { body: found.document.body, page: encodeStateAsUpdate(doc) };
+    const input = { body: found.document.body, page: encodeStateAsUpdate(this.#text.doc) };
     const weight = (input.body.length + input.page.length) * textWeight;
     return runJob({ tenant: this.#tenant, name: 'hasPage', read: () => ({ input, weight }) });
   }
 
   /** Adds what is stored to the page. Adds nothing if the page is closed meanwhile, or has come to other revisions. */
-  async takeIn(doc: Doc, { mustHaveRoom, onTaken }: Taking): Promise<void> {
+  async takeIn(taking: Taking): Promise<void> {
     const needed: Revision[] = [];
     let taken = this.#taken;
     const read = () => {
       taken = this.#taken;
-      return this.#read(doc, needed);
+      return this.#read(needed);
     };
     for (;;) {
       const result = await runJob({ tenant: this.#tenant, name: 'storedEdits', read });
-      if (taken !== this.#taken || doc.isDestroyed) return;
-      if (result.kind === 'needs') {
-        needed.push(...this.#withOlder(result.revisions, needed.length));
-        continue;
-      }
-      mustHaveRoom();
-      // Making room may have closed this page.
-      if (doc.isDestroyed) return;
-      const state = decodeSnapshot(result.state);
-      this.#show(result.shown);
-      this.#taken = { revisions: result.sides.join(), state };
-      applyUpdate(doc, result.update, storedOrigin);
-      onTaken(result.sides.length < 2 && includes(state, snapshot(doc)));
-      return;
+      const isWanted = () => taken === this.#taken && !this.#text.doc.isDestroyed;
+      if (result.kind === 'edits')
+        return this.#text.inTurn(this.#tenant, () => this.#add(result, taking, isWanted));
+      if (!isWanted()) return;
+      needed.push(...this.#withOlder(result.revisions, needed.length));
     }
   }
 
+  async #add(stored: StoredEdits, { mustHaveRoom, onTaken }: Taking, isWanted: () => boolean): Promise<void> {
+    const { documentBytesMax, limits } = this.#context;
+    const { edits, shown, sides } = stored;
+    const text = this.#text;
+    if (!isWanted()) return;
+    mustHaveRoom();
+    const mustFit = (more: number) => {
+      if (text.pieces + more > limits.piecesMax * piecesHeadroom) throw tooManyPieces();
+    };
+    mustFit(edits.pieces);
+    if (text.isLongerThan(limits.stateBytesMax + 2 * documentBytesMax - edits.bytes))
+      throw tooMuch('liveStateBytesMax', 'The text and its history are too long.');
+    await text.apply(edits, { origin: storedOrigin, tenant: this.#tenant, mustGoOn: () => mustFit(0) });
+    // Making room may have closed this page, and a write of the page may have ended meanwhile.
+    if (!isWanted()) return;
+    const state = decodeSnapshot(stored.state);
+    this.#show(shown);
+    this.#taken = { revisions: sides.join(), state };
+    onTaken(sides.length < 2 && includes(state, snapshot(text.doc)));
+  }
+
   /** An edit that stores the present state of the page. Undefined when the page has not taken in all that is stored. */
-  async edit(doc: Doc): Promise<DocumentEdit | undefined> {
+  async edit(): Promise<DocumentEdit | undefined> {
     const { documentBytesMax, id } = this.#context;
     if (!this.isTaken) return undefined;
     const { graph, records } = this.#contents([]);
@@ -143,7 +152,10 @@ export class StoredText {
     const shown = graph.leaves
       .filter(({ deleted, revision }) => !deleted && isShown.has(revision))
       .map(({ revision }) => revision);
-    const input = { sides: shown.map((revision) => records.get(revision)!), text: storedText(doc) };
+    const input = {
+      sides: shown.map((revision) => records.get(revision)!),
+      text: storedText(this.#text.doc),
+    };
     const weight = input.sides.reduce((sum, { body }) => sum + body.length, input.text.yjs.length);
     const { areMergeable, body } = await runJob({
       tenant: this.#tenant,
@@ -172,13 +184,13 @@ export class StoredText {
     if (leaves.length === 1) [this.#own] = leaves;
   }
 
-  #read(doc: Doc, needed: readonly Revision[]): { readonly input: PageAndDocument; readonly weight: number } {
+  #read(needed: readonly Revision[]): { readonly input: PageAndDocument; readonly weight: number } {
     const { database } = this.#context;
     const { bytes, graph, records } = this.#contents(needed);
     const { revisions, state } = this.taken;
     const resolver = database.preview((turn) => turn.leaderless?.resolver) ?? database.resolver();
     const input = {
-      page: encodeStateAsUpdate(doc),
+      page: encodeStateAsUpdate(this.#text.doc),
       taken: revisions === '' ? [] : (revisions.split(',') as Revision[]),
       takenState: state && encodeSnapshot(state),
       own: this.#own,

@@ -35,9 +35,12 @@ interface Account {
 }
 
 export class ThreadQueue {
+  readonly #atOnceMax: number;
   readonly #accounts = new Map<string, Account>();
   /** By tenant: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();
+  /** Tenants that wait because the thread is full, in order. */
+  readonly #line = new Set<Account>();
   /** Slow tenants that are ready for their turn, in order. */
   readonly #slowLine = new Set<Account>();
   #isSlowRunning = false;
@@ -47,6 +50,19 @@ export class ThreadQueue {
   #othersUntil = 0;
   #answeredAt = 0;
   #timer: NodeJS.Timeout | undefined;
+
+  /** @param atOnceMax the questions of all tenants that may be in the thread together */
+  constructor(atOnceMax = Number.POSITIVE_INFINITY) {
+    this.#atOnceMax = atOnceMax;
+  }
+
+  get isIdle(): boolean {
+    return this.#accounts.size === 0;
+  }
+
+  get #isFull(): boolean {
+    return this.#othersRunning + Number(this.#isSlowRunning) >= this.#atOnceMax;
+  }
 
   /** Calls `ask` in the tenant's turn. @throws TercetError `too_many_requests` */
   async run<Answer>(tenant: string, ask: () => Promise<Answer>, wish: Wish = {}): Promise<Answer> {
@@ -93,15 +109,23 @@ export class ThreadQueue {
       this.#othersUntil = now + tookMs;
     } else if (!isSlow) this.#othersAnsweredAt = now;
     if (account.bytes === 0) this.#accounts.delete(account.tenant);
-    this.#advance(account);
+    this.#line.delete(account);
+    if (account.waiting.size > 0) this.#line.add(account);
+    this.#advanceSlowLine();
+    for (const next of this.#line) {
+      if (this.#isFull) break;
+      this.#line.delete(next);
+      this.#advance(next);
+    }
   }
 
   #advance(account: Account): void {
     for (const { isShort } of account.waiting) {
       if (account.running >= (isShort ? shortOnesMax : 1)) break;
       const isSlow = !isShort && (this.#slowUntil.get(account.tenant) ?? 0) > performance.now();
-      if (isSlow || this.#slowLine.has(account)) {
-        this.#slowLine.add(account);
+      const line = isSlow || this.#slowLine.has(account) ? this.#slowLine : this.#isFull && this.#line;
+      if (line) {
+        line.add(account);
         break;
       }
       this.#othersRunning += 1;
@@ -113,8 +137,9 @@ export class ThreadQueue {
   #advanceSlowLine(): void {
     clearTimeout(this.#timer);
     const [account] = this.#slowLine;
-    if (account === undefined || this.#isSlowRunning) return;
-    const idleAt = this.#othersRunning > 0 ? Number.POSITIVE_INFINITY : this.#othersAnsweredAt + idleMs;
+    if (account === undefined || this.#isSlowRunning || this.#isFull) return;
+    const areOthersBusy = this.#othersRunning + this.#line.size > 0;
+    const idleAt = areOthersBusy ? Number.POSITIVE_INFINITY : this.#othersAnsweredAt + idleMs;
     const waitMs = Math.min(idleAt, this.#othersUntil) - performance.now();
     if (waitMs > 0) {
       this.#timer = setTimeout(() => this.#advanceSlowLine(), waitMs);

@@ -16,6 +16,8 @@ export interface ArrivingEditor {
   readonly tenant: Tenant;
   /** Names the user as he is now. */
   readonly principal: () => Principal;
+  /** Counts in the metrics that the limit of this name has closed the editor. */
+  readonly countRefusal: (limit: string) => void;
   /** Makes the editor hear what becomes of its rights. */
   readonly holdRights: (editor: RightsHolder) => void;
 }

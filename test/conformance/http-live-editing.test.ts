@@ -1,7 +1,11 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { Doc } from 'yjs';
+import { editMessage } from '../../src/collaborate/messages.ts';
 import type { PagesContext } from '../../src/collaborate/pages.ts';
+import { storedText } from '../../src/document/text/live-text.ts';
 import { failure } from '../../src/errors.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
+import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openPages, type World, warnings } from './live-world.ts';
 
@@ -246,6 +250,17 @@ describe('who may edit', () => {
     await expect.poll(stored).toBe('Hello');
   });
 
+  it('is not decided by one user who opens all the documents or takes all the places', async () => {
+    const { edit, pages } = await withUsers({ limits: { pagesMax: 10, editorsOfPageMax: 3 } });
+    const eve = { headers: basic('eve') };
+    const own = [...'aaabcdefghi'].map((id) => edit(id, eve));
+    await expect.poll(() => own.every(({ provider }) => provider.synced)).toBe(true);
+    expect(await refused(edit('j', eve))).toContain('503');
+    const others = ['a', 'z'].map((id) => edit(id, { headers: basic('ann') }));
+    await expect.poll(() => others.every(({ provider }) => provider.synced)).toBe(true);
+    await expect.poll(() => pages.figures()).toMatchObject({ pages: 10, editors: 12 });
+  });
+
   it('is asked again while the connection is open', async () => {
     const { app, edit } = await withUsers();
     const eve = edit('home', { headers: basic('eve') });
@@ -271,6 +286,34 @@ describe('limits', () => {
     await expect.poll(() => loud.provider.synced).toBe(true);
     loud.provider.awareness.setLocalState({ user: { name: 'x'.repeat(2_000) } });
     expect(await closed(loud)).toMatchObject({ code: 4413 });
+  });
+
+  it.each([
+    ['liveMessageBytesMax', { messageBytesMax: 1_000 }],
+    ['liveStateBytesMax', { stateBytesMax: 1_000 }],
+    ['livePiecesMax', { piecesMax: 1_000 }],
+    ['liveEditTimeMsMax', { editTimeMsMax: 0 }],
+  ])('count an editor that %s closes', async (limit, limits) => {
+    const { app, edit } = await open({ limits });
+    const editor = edit('home');
+    await expect.poll(() => editor.provider.synced).toBe(true);
+    const update = craftUpdate([{ client: 1, pieces: times(1_001, () => ({ content: 'a' })) }]);
+    editor.provider.ws?.send(editMessage(update));
+    expect(await closed(editor)).toMatchObject({ code: 4413 });
+    expect((await app.request('GET', '/metrics')).text).toContain(`limit_refusals_total{limit="${limit}"} 1`);
+  });
+
+  it('let a full text open again, but no state with many more pieces', async () => {
+    const { app, edit } = await open({ limits: { piecesMax: 1_000 } });
+    const doc = new Doc();
+    for (const id of ['full', 'more']) {
+      for (let at = 0; at < 1_100; at++) doc.getText('text').insert(0, 'a');
+      await app.request('PUT', `/pages/${id}`, storedText(doc));
+    }
+    const [full, more] = [edit('full'), edit('more')];
+    const refused = await new Promise((resolve) => more.provider.once('connection-error', resolve));
+    expect(refused).toMatchObject({ message: expect.stringContaining('413') });
+    await expect.poll(() => full.text.length, { timeout: 10_000 }).toBe(1_100);
   });
 
   it('end a connection for good whose message is too large', async () => {
@@ -355,6 +398,28 @@ describe('the memory of one user', () => {
     const crowd = Array.from({ length: 8 }, () => edit('home'));
     for (const editor of crowd) editor.text.insert(0, '!');
     await expect.poll(() => crowd.every((editor) => editor.read().length === text.length + 8)).toBe(true);
+  });
+
+  it('counts what his editors show, until they leave', async () => {
+    const { edit, pages } = await open({ memoryOfUserBytesMax: 100_000 });
+    const watcher = edit('home');
+    const show = () => {
+      const editor = edit('home');
+      editor.provider.awareness.setLocalState({ text });
+      return editor;
+    };
+    const isSeen = ({ doc }: LiveEditor) => watcher.provider.awareness.getStates().has(doc.clientID);
+    const first = [show(), show()];
+    await expect.poll(() => first.every(isSeen)).toBe(true);
+    const { provider } = show();
+    expect(await new Promise((resolve) => provider.once('closed', resolve))).toMatchObject({
+      reason: expect.stringContaining('liveMemoryOfUserBytesMax'),
+    });
+    for (const editor of first) editor.close();
+    await expect.poll(() => watcher.provider.awareness.getStates().size).toBe(1);
+    await expect.poll(() => pages.figures().editors).toBe(1);
+    const later = show();
+    await expect.poll(() => isSeen(later)).toBe(true);
   });
 
   it('counts what he types', async () => {

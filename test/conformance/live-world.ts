@@ -5,7 +5,6 @@ import { Pages, type PagesContext } from '../../src/collaborate/pages.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { Inbox } from '../../src/peers/inbox.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
@@ -32,7 +31,6 @@ export function openPages(databases: Databases, changes: Partial<PagesContext> =
     node: 'n1',
     databases,
     clock: systemClock,
-    digest: digest128,
     log: { info: () => {}, warn: (_fields, message) => warnings.push(message), error: () => {} },
     documentBytesMax: 1_000_000,
     memoryOfUserBytesMax: 128_000_000,

@@ -1,6 +1,8 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { editMessage } from '../../src/collaborate/messages.ts';
+import { craftUpdate, times } from './crafted-edits.ts';
 import { type Harness, openHarness, type TestNode } from './harness.ts';
 import { openEditor } from './live-editors.ts';
 import { holdMsMax, type MainThreadProbe, openMainThreadProbe, probeMissing } from './main-thread.ts';
@@ -110,6 +112,37 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
       await expect
         .poll(() => answers > 3_000 || socket.readyState === socket.CLOSED, { timeout: 50_000 })
         .toBe(true);
+    });
+    socket.terminate();
+  });
+
+  const long = craftUpdate([{ client: 1, pieces: [{ content: 'a'.repeat(40_000) }] }]);
+  const everyOther = times(20_000, (at) => [39_998 - 2 * at, 1] as const);
+  test.each([
+    [
+      'pieces at one place',
+      [craftUpdate(times(1_500, (at) => ({ client: at, pieces: [{ content: 'a' }] })))],
+    ],
+    ['deletions', [long, craftUpdate([], [[1, everyOther]]), craftUpdate([], [[1, [[1, 39_999]]]])]],
+    [
+      'pieces that follow unknown ones',
+      [craftUpdate(times(5_000, (at) => ({ client: 2 + at, clock: 1, pieces: [{ content: 'a' }] }))), long],
+    ],
+  ])('while an editor sends very many %s, and the node stores and opens them', async (what, updates) => {
+    const database = what.replaceAll(' ', '-');
+    await createDatabase([node], database, 'strategy=multi-leader');
+    const socket = new WebSocket(`${node.url.replace('http', 'ws')}/${database}/_collaborate/plan`);
+    await once(socket, 'open');
+    const last = craftUpdate([{ client: 10_000, pieces: [{ content: '!' }] }]);
+    const stored = async () => (await send('GET', `${database}/plan`)).json;
+    await expectNoHold(async () => {
+      for (const update of [...updates, last]) socket.send(editMessage(update));
+      await expect.poll(async () => (await stored()).text, { timeout: 50_000 }).toContain('!');
+      const { text, yjs } = await stored();
+      await send('PUT', `${database}/copy`, { text, yjs });
+      const editor = openEditor(node.url, database, 'copy');
+      await expect.poll(() => editor.read() === text, { timeout: 50_000 }).toBe(true);
+      editor.close();
     });
     socket.terminate();
   });

@@ -1,8 +1,9 @@
 /** Work on the contents of documents that can take long. Each job takes and gives plain data, so it runs alike in any thread. */
 
+import { editSteps } from '../../document/text/edit-steps.ts';
 import { withState } from '../../document/text/live-text.ts';
 import { digest128 } from '../../runtime/digest.ts';
-import { hasPage, pageBody, storedEdits } from '../text/page-text.ts';
+import { hasPage, pageBody, reunionEdits, storedEdits, versionEdits } from '../text/page-text.ts';
 import { showTextHistory } from '../text/text-history.ts';
 import { settleSides } from './merge-sides.ts';
 import { showDifferences } from './shown-differences.ts';
@@ -16,6 +17,9 @@ export interface TextEdit {
 }
 
 const jobs = {
+  editSteps,
+  reunionEdits,
+  versionEdits,
   hasPage,
   pageBody,
   storedEdits,

@@ -9,6 +9,7 @@
 import { limits } from '../../config.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { Thread, ThreadEnded } from '../../runtime/thread.ts';
+import { ThreadQueue } from '../../runtime/thread-queue.ts';
 import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import { doJob, type InputOf, type Job, type JobName, type ResultOf } from './merge-jobs.ts';
 
@@ -23,53 +24,37 @@ const idleMs = 30_000;
 export interface JobOrder<Name extends JobName> {
   readonly tenant: Tenant;
   readonly name: Name;
-  /** Called again when it is the job's turn at a thread, so that a waiting job need not keep its documents in memory. */
+  /** A job that has to wait for a thread keeps no documents in memory, and reads them again in its turn. */
   readonly read: () => { readonly input: InputOf<Name>; readonly weight: number };
   readonly signal?: AbortSignal | undefined;
 }
 
 class Lane {
-  /** The waiting jobs of each tenant, in the order of the tenants' turns. */
-  readonly #waiting = new Map<Tenant, Set<() => Promise<void>>>();
+  /** One job at a time, so that the end of the thread hits no other one. */
+  readonly queue = new ThreadQueue(1);
   #thread: Thread<Job> | undefined;
   #idleTimer: NodeJS.Timeout | undefined;
 
-  run<Name extends JobName>(order: JobOrder<Name>): Promise<ResultOf<Name>> {
-    const { signal, tenant } = order;
+  run<Name extends JobName>(order: JobOrder<Name>, signal: AbortSignal): Promise<ResultOf<Name>> {
     return new Promise((resolve, reject) => {
-      signal?.throwIfAborted();
-      const queue = this.#waiting.get(tenant) ?? new Set();
+      signal.throwIfAborted();
+      let isAsked = false;
       const giveUp = () => {
-        if (!queue.delete(work)) this.#endThread();
-        reject(signal?.reason);
+        if (isAsked) this.#endThread();
+        reject(signal.reason);
       };
-      const work = async () => {
-        await this.#ask(order).then(resolve, reject);
-        signal?.removeEventListener('abort', giveUp);
+      signal.addEventListener('abort', giveUp);
+      const ask = () => {
+        signal.throwIfAborted();
+        isAsked = true;
+        return this.#ask(order).finally(() => signal.removeEventListener('abort', giveUp));
       };
-      signal?.addEventListener('abort', giveUp);
-      const isIdle = this.#waiting.size === 0;
-      this.#waiting.set(tenant, queue.add(work));
-      if (isIdle) void this.#serve();
+      this.queue.run(order.tenant, ask).then(resolve, reject);
     });
   }
 
-  async #serve(): Promise<void> {
-    clearTimeout(this.#idleTimer);
-    // The loop also reaches the tenants that are added, or put to the end, while it runs.
-    for (const [tenant, queue] of this.#waiting) {
-      const [work] = queue;
-      if (work !== undefined) {
-        queue.delete(work);
-        await work();
-      }
-      this.#waiting.delete(tenant);
-      if (queue.size > 0) this.#waiting.set(tenant, queue);
-    }
-    this.#idleTimer = setTimeout(() => this.#endThread(), idleMs).unref();
-  }
-
   async #ask<Name extends JobName>({ name, read }: JobOrder<Name>): Promise<ResultOf<Name>> {
+    clearTimeout(this.#idleTimer);
     this.#thread ??= new Thread({
       module: new URL('./merge-thread', import.meta.url),
       data: undefined,
@@ -82,6 +67,8 @@ class Lane {
       if (error.isTooSlow) throw beyondBudget('mergeTimeMsMax');
       const { code } = (error.cause ?? {}) as NodeJS.ErrnoException;
       throw code === 'ERR_WORKER_OUT_OF_MEMORY' ? beyondBudget('mergeHeapMegabytesMax') : error;
+    } finally {
+      this.#idleTimer = setTimeout(() => this.#endThread(), idleMs).unref();
     }
   }
 
@@ -100,21 +87,21 @@ const hurried = new Set<{ readonly tenant: Tenant }>();
 /** @throws TercetError for which {@link isBeyondBudget} holds; the reason of the signal */
 export async function runJob<Name extends JobName>(order: JobOrder<Name>): Promise<ResultOf<Name>> {
   const { name, read, signal, tenant } = order;
-  await yieldIfDue(tenant);
-  const { input, weight } = read();
-  if (weight <= inPlaceWeightMax) return doJob({ name, input });
-  const lane = weight > lightWeightMax ? heavy : light;
-  if (signal !== undefined) return lane.run(order);
-  return [...hurried].some((each) => each.tenant === tenant)
-    ? doJob({ name, input })
-    : runMovable(lane, order);
+  const pause = yieldIfDue(tenant);
+  if (pause !== undefined) await pause;
+  const first = read();
+  const isHurried = signal === undefined && [...hurried].some((each) => each.tenant === tenant);
+  if (first.weight <= inPlaceWeightMax || isHurried) return doJob({ name, input: first.input });
+  const lane = first.weight > lightWeightMax ? heavy : light;
+  const placed = lane.queue.isIdle ? { ...order, read: () => first } : order;
+  return signal === undefined ? runMovable(lane, placed) : lane.run(placed, signal);
 }
 
 async function runMovable<Name extends JobName>(lane: Lane, order: JobOrder<Name>): Promise<ResultOf<Name>> {
   const moving = new AbortController();
   movable.set(moving, order.tenant);
   try {
-    return await lane.run({ ...order, signal: moving.signal });
+    return await lane.run(order, moving.signal);
   } catch (error) {
     if (!moving.signal.aborted) throw error;
     return doJob({ name: order.name, input: order.read().input });

@@ -7,8 +7,10 @@
 
 import {
   applyUpdate,
+  createSnapshot,
   type Doc,
   decodeSnapshot,
+  decodeStateVector,
   encodeSnapshot,
   encodeStateAsUpdate,
   encodeStateVector,
@@ -24,7 +26,9 @@ import { readJsonText } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { mergeBase } from '../../document/merge/merge-base.ts';
 import { ancestryIn, commonAncestor } from '../../document/merge/resolve.ts';
+import { type EditSteps, editSteps } from '../../document/text/edit-steps.ts';
 import { followed, shortenLineEnds } from '../../document/text/followed-text.ts';
+import { addVersion } from '../../document/text/live-history.ts';
 import {
   addEdits,
   copyOf,
@@ -37,6 +41,7 @@ import {
   textWith,
 } from '../../document/text/live-text.ts';
 import { certainMerge, withoutText } from '../../document/text/merged-text.ts';
+import { takeBackGuesses } from '../../document/text/returning-text.ts';
 import { noteClashes } from '../../document/text/text-clashes.ts';
 import { textRule } from '../../document/text/text-rule.ts';
 import {
@@ -48,6 +53,7 @@ import {
   sourcesOf,
 } from '../../document/text/text-sources.ts';
 import { editsBeyond, editsOfAll } from '../../document/text/text-states.ts';
+import { assert } from '../../errors.ts';
 import { digest128 as digest } from '../../runtime/digest.ts';
 import type { Needs } from '../conflicts/merge-sides.ts';
 import type { BodyRecord } from '../storage/records.ts';
@@ -72,7 +78,7 @@ export interface PageAndDocument {
 export interface StoredEdits {
   readonly kind: 'edits';
   /** The edits that the page lacks. */
-  readonly update: Uint8Array;
+  readonly edits: EditSteps;
   /** The snapshot of the edits that stand for the document. */
   readonly state: Uint8Array;
   /** The leaves that are not deleted, the winner first. */
@@ -125,7 +131,7 @@ class Reading {
     if (!hasAllOf(this.#page, stored)) shortenLineEnds(stored);
     return {
       kind: 'edits',
-      update: encodeStateAsUpdate(stored, encodeStateVector(this.#page)),
+      edits: stepsOf([encodeStateAsUpdate(stored, encodeStateVector(this.#page))]),
       state: encodeSnapshot(snapshot(stored)),
       sides: sides.map(({ revision }) => revision),
       shown: leaves.map(({ revision }) => revision),
@@ -233,6 +239,70 @@ class Reading {
     if (nodeOf(this.#graph, revision)?.stored === true && !records.has(revision)) throw new Lacking(revision);
     return records.get(revision);
   }
+}
+
+/** The history of a document, and its leaves whose text the page has. */
+export interface Lineage {
+  readonly graph: Uint8Array | undefined;
+  readonly shown: readonly Revision[];
+}
+
+interface Reunion {
+  /** All edits of the page, and snapshots of it before and after it took the edits that were made apart. */
+  readonly page: Uint8Array;
+  readonly before: Uint8Array;
+  readonly after: Uint8Array;
+  /** The state vector that the sender has told, and the snapshot of the edits that it has sent then. */
+  readonly known: Uint8Array;
+  readonly reach: Uint8Array;
+  /** Undefined when the sender is a node: two nodes would each take back the guess of the other one. */
+  readonly lineage: Lineage | undefined;
+}
+
+/** The edits that take back an editor's outdated guesses, or note the lines that both sides have changed. */
+export function reunionEdits({ after, known, lineage, page, ...given }: Reunion): EditSteps {
+  const [before, reach] = [decodeSnapshot(given.before), decodeSnapshot(given.reach)];
+  const theirs = createSnapshot(reach.ds, decodeStateVector(known));
+  const graph = lineage?.graph && decodeGraph(lineage.graph);
+  const hasRevision = (revision: Revision) =>
+    graph !== undefined &&
+    lineage!.shown.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision);
+  // The person may have typed since the editor told its state.
+  const editor = editsOfAll([theirs, reach]);
+  return editsOf(copyOf(opened(page), decodeSnapshot(after)), (doc) => {
+    if (lineage === undefined || !takeBackGuesses(doc, { page: before, editor, hasRevision }, digest))
+      noteClashes(doc, [before, theirs], digest);
+  });
+}
+
+interface NewVersion {
+  readonly page: Uint8Array;
+  /** The number under which the page writes its versions. */
+  readonly client: number;
+  readonly timeMs: number;
+  readonly by: readonly string[];
+  readonly names: ReadonlyMap<number, string>;
+}
+
+/** The edits that add a version to the history. */
+export function versionEdits({ by, client, names, page, timeMs }: NewVersion): EditSteps {
+  return editsOf(opened(page), (doc) => {
+    doc.clientID = client;
+    addVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
+  });
+}
+
+function editsOf(doc: Doc, change: (doc: Doc) => void): EditSteps {
+  const updates: Uint8Array[] = [];
+  doc.on('update', (update: Uint8Array) => updates.push(update));
+  change(doc);
+  return stepsOf(updates);
+}
+
+function stepsOf(updates: readonly Uint8Array[]): EditSteps {
+  const steps = editSteps(updates);
+  assert(steps !== undefined, 'Yjs can read the edits that it has written');
+  return steps;
 }
 
 /** Whether the state in a body has every edit of the page. */

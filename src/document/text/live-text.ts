@@ -215,21 +215,14 @@ export function openState(body: JsonObject): Doc | undefined {
   const doc = emptyText();
   try {
     const edits = fromBase64(state);
-    mustBeEdits(edits);
+    // Yjs makes room for as many edits as the bytes announce, before it looks whether they are there. This looks first.
+    parseUpdateMeta(edits);
     applyUpdate(doc, edits);
     return doc;
   } catch {
     // Any client may write any text into this member. The plain text is still there.
     return undefined;
   }
-}
-
-/**
- * Checks edits of a client. Yjs makes room for as many edits as the bytes announce, before it looks whether they are there.
- * @throws Error of any kind when the bytes are no edits
- */
-export function mustBeEdits(update: Uint8Array): void {
-  parseUpdateMeta(update);
 }
 
 function memberOf(body: JsonObject, name: string): unknown {

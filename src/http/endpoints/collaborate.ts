@@ -15,6 +15,7 @@ import { runJob, textWeight } from '../../database/conflicts/merge-queue.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
+import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
 import { count } from '../input/query.ts';
@@ -57,6 +58,7 @@ async function join(
     request,
     takeOver,
     tenant: exchange.tenant,
+    countRefusal: (limit) => countRefusal(exchange.shared.counters, limit),
     holdRights: (editor) => {
       if (exchange.grant !== undefined) exchange.grant.holder = editor;
     },

@@ -1,0 +1,82 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { applyUpdate, Doc, encodeStateAsUpdate, equalSnapshots, snapshot, Map as YMap } from 'yjs';
+import { editSteps } from '../document/text/edit-steps.ts';
+import { OpenText } from './open-text.ts';
+
+const tenant = 'user:ann';
+
+function take(text: OpenText, update: Uint8Array): Promise<void> {
+  return text.inTurn(tenant, () => text.apply(editSteps([update])!, { origin: undefined, tenant }));
+}
+
+function shown(doc: Doc) {
+  return [doc.getText('text').toString(), doc.getMap('notes').toJSON()];
+}
+
+/** An editor that hears every change of the text. */
+function listenTo({ doc }: OpenText): Doc {
+  const listener = new Doc();
+  doc.on('update', (update: Uint8Array) => applyUpdate(listener, update));
+  return listener;
+}
+
+const moves = fc.array(
+  fc.record({
+    who: fc.nat(2),
+    kind: fc.constantFrom('type', 'type', 'delete', 'note', 'meet'),
+    at: fc.nat(),
+    words: fc.string({ minLength: 1, maxLength: 6 }),
+    arrival: fc.nat(),
+  }),
+  { maxLength: 40, size: 'max' },
+);
+
+it('ends as Yjs does and tells of every change, in whatever order the edits come', () =>
+  fc.assert(
+    fc.asyncProperty(moves, async (all) => {
+      const people = [new Doc(), new Doc(), new Doc()];
+      const sent: { readonly arrival: number; readonly update: Uint8Array }[] = [];
+      for (const { arrival, at, kind, who, words } of all) {
+        const doc = people[who]!;
+        const text = doc.getText('text');
+        const send = (update: Uint8Array) => sent.push({ arrival, update });
+        doc.on('update', send);
+        if (kind === 'type') text.insert(at % (text.length + 1), words);
+        if (kind === 'delete' && text.length > 0) text.delete(at % text.length, words.length);
+        if (kind === 'note') doc.getMap('notes').set(String(at % 2), new YMap([['words', words]]));
+        if (kind === 'meet') applyUpdate(doc, encodeStateAsUpdate(people[at % 3]!));
+        doc.off('update', send);
+      }
+      const [expected, text] = [new Doc(), new OpenText()];
+      const listener = listenTo(text);
+      for (const doc of people) applyUpdate(expected, encodeStateAsUpdate(doc));
+      await Promise.all(sent.sort((a, b) => a.arrival - b.arrival).map(({ update }) => take(text, update)));
+      expect([shown(text.doc), shown(listener)]).toEqual([shown(expected), shown(expected)]);
+      expect(equalSnapshots(snapshot(text.doc), snapshot(expected))).toBe(true);
+    }),
+  ));
+
+it('takes many pieces, and their deletion in one range, in small transactions', async () => {
+  const doc = new Doc();
+  for (let at = 0; at < 1_000; at++) doc.getText('text').insert(0, 'a');
+  const text = new OpenText();
+  const listener = listenTo(text);
+  const sizes: number[] = [];
+  text.doc.on('update', ({ length }: Uint8Array) => sizes.push(length));
+  await take(text, encodeStateAsUpdate(doc));
+  expect(shown(listener)).toEqual(shown(doc));
+  expect(sizes.splice(0).length).toBeGreaterThanOrEqual(10);
+  doc.getText('text').delete(0, 1_000);
+  await take(text, encodeStateAsUpdate(doc));
+  expect(shown(listener)).toEqual(['', {}]);
+  expect(sizes.length).toBeGreaterThanOrEqual(10);
+});
+
+it('counts the values of an edit once, however often it comes', async () => {
+  const doc = new Doc();
+  doc.getMap('notes').set('numbers', Array(1_000).fill(0));
+  const text = new OpenText();
+  for (let round = 0; round < 3; round++) await take(text, encodeStateAsUpdate(doc));
+  expect(Math.round(text.pieces / 1_000)).toBe(1);
+});
