@@ -28,6 +28,7 @@ import {
   type ShownConflict,
   showConflict,
 } from './conflicts/explained-conflict.ts';
+import { SiblingSettler } from './conflicts/sibling-settler.ts';
 import type { DatabaseContext } from './context.ts';
 import { CommitSignal, changes, pendingAfter, readBuckets, startOf } from './feed/changes.ts';
 import { FeedChapters } from './feed/feed-chapters.ts';
@@ -82,6 +83,7 @@ import { type InTurnContext, LocalWrites } from './writing/local-writes.ts';
 import type { Transaction } from './writing/transaction.ts';
 import type { Counters, TurnContext, TurnResult } from './writing/turn.ts';
 import { NO_COUNTS, Turn } from './writing/turn.ts';
+import { isUnjudged } from './writing/unjudged.ts';
 import { Writer } from './writing/writer.ts';
 import type { WriteOptions, Writes } from './writing/writes.ts';
 
@@ -110,6 +112,7 @@ export class Database {
   #blobs: Blobs | undefined;
   #mending: Mending | undefined;
   #size: SizeLimit | undefined;
+  #siblings: SiblingSettler | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, Readonly<Record<FeedMark['kind'], number>>> | undefined;
   /** The end of the feed with the turn that is on its way to the disk. */
@@ -229,6 +232,14 @@ export class Database {
    */
   edit(edits: readonly DocumentEdit[], options: WriteOptions = {}): Promise<EditOutcome[]> {
     if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
+    if (edits.length !== 1 || this.hasValidation) return this.#editJudged(edits, options);
+    // Nearly every single edit needs neither a function nor a thread, and its turn tells if it does.
+    return this.#withinSize(edits, (fitting) => this.#writes.edit(fitting, options)).then((outcomes) =>
+      isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes,
+    );
+  }
+
+  #editJudged(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
     const states = new TextStates(this.name);
     return this.#validation.write(withStates(edits, states), {
       propose: (turn, edit) => proposedByEdit(turn, edit, this.#applySettings),
@@ -661,6 +672,7 @@ export class Database {
   /** Resolves when the rule has been applied to all conflicts that existed at the call. */
   async conflictsSettled(): Promise<void> {
     await this.#settler?.idle();
+    await this.#siblings?.running;
   }
 
   /** Makes every replica compact, each after all earlier writes. */
@@ -720,7 +732,7 @@ export class Database {
    */
   async retire(reason?: TercetError): Promise<void> {
     this.#gone ??= reason ?? noDatabase();
-    const settling = this.#settler?.stop();
+    const settling = (this.#settler ?? this.#siblings)?.stop();
     this.#commits.end(this.#gone);
     await this.#blobs?.retire();
     await settling;
@@ -797,6 +809,10 @@ export class Database {
   async #commit(result: TurnResult, options: CommitOptions): Promise<void> {
     if (result.operations.length === 0) return;
     await this.#commitNews(result, options);
+    for (const id of this.#gone === undefined ? (result.putOff ?? []) : []) {
+      this.#siblings ??= new SiblingSettler(this, this.#context);
+      this.#siblings.add(id);
+    }
     this.settleConflicts();
   }
 

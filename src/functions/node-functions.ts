@@ -8,7 +8,8 @@
  * 1. A function that was stopped once, or took long, runs in a second thread from then on, where it delays only other slow
  *    ones.
  * 2. If a thread ends, its waiting questions are asked again, except the one that it was working on.
- * 3. Databases take turns in each thread. The feeds of a database have one turn together, apart from its writes.
+ * 3. Databases take turns in each thread. The feeds of a database have one turn together, apart from its writes. A user who is no
+ *    server admin has one question in a thread, whatever the number of his databases.
  */
 
 import { type Judge, shownToFunctions } from '../database/admission/validation.ts';
@@ -61,6 +62,7 @@ interface Lane {
 /** The design documents that a question needs, and the tenant in whose turn it is asked. */
 interface Asker {
   readonly tenant: string;
+  readonly user?: string | undefined;
   readonly designs: readonly LearnedDesign[];
 }
 
@@ -100,8 +102,9 @@ export class NodeFunctions implements DesignFunctions {
 
   // --- writes
 
-  readonly judge: Judge = (functions, texts, database) => {
-    const asker = { tenant: `database:${database}`, designs: functions.map(learned) };
+  readonly judge: Judge = (functions, texts, database, author) => {
+    const user = author?.isAdmin === false ? `user:${author.name ?? ''}` : undefined;
+    const asker = { tenant: `database:${database}`, user, designs: functions.map(learned) };
     const name = [database, ...functions.map(({ digest }) => digest)].join();
     return Promise.all(
       texts.map(
@@ -145,7 +148,7 @@ export class NodeFunctions implements DesignFunctions {
 
   // --- feeds
 
-  filter(database: Database, wish: FilterWish, request: object): ChangesFilter {
+  filter(database: Database, wish: FilterWish, request: object, user?: string): ChangesFilter {
     const id = `_design/${wish.design}`;
     const outcome = database.read(id);
     if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
@@ -157,7 +160,7 @@ export class NodeFunctions implements DesignFunctions {
     const tenant = `feeds:${database.name}`;
     return {
       kind: 'function',
-      passes: (documents) => this.#passes({ design, path, request: requestText, tenant }, documents),
+      passes: (documents) => this.#passes({ design, path, request: requestText, tenant, user }, documents),
     };
   }
 
@@ -179,10 +182,10 @@ export class NodeFunctions implements DesignFunctions {
     throw failure(told.failure.code, `${told.failure.reason}${where}`);
   }
 
-  async #filtered({ design, path, request, tenant }: Filter, documents: string): Promise<Passed> {
+  async #filtered({ design, path, request, tenant, user }: Filter, documents: string): Promise<Passed> {
     const question = { kind: 'filter', digest: design.digest, path, documents, request } as const;
     try {
-      return await this.#ask<Passed>(question, { tenant, designs: [design] });
+      return await this.#ask<Passed>(question, { tenant, user, designs: [design] });
     } catch (cause) {
       if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
       const told = stopped(
@@ -197,16 +200,17 @@ export class NodeFunctions implements DesignFunctions {
   // --- threads
 
   /** @throws ThreadEnded if this question ended the thread */
-  async #ask<Answer>(question: FunctionQuestion, { designs, tenant }: Asker): Promise<Answer> {
+  async #ask<Answer>(question: FunctionQuestion, { designs, tenant, user }: Asker): Promise<Answer> {
     for (let attempt = 1; ; attempt += 1) {
       if (this.#isClosed) throw stopping();
       const lane = this.#laneOf(designs);
       try {
-        const answer = await lane.queue.run(tenant, async () => {
+        const ask = async () => {
           // The function may have proved slow while this question waited.
           if (this.#laneOf(designs) !== lane) return undefined;
           return this.#timed<Answer>(lane.thread, question, designs);
-        });
+        };
+        const answer = await lane.queue.run(tenant, ask, { asker: user });
         if (answer !== undefined) return answer.told;
       } catch (cause) {
         if (!(cause instanceof ThreadEnded)) throw cause;
@@ -241,6 +245,7 @@ interface Filter {
   readonly path: FunctionPath;
   readonly request: string;
   readonly tenant: string;
+  readonly user: string | undefined;
 }
 
 const validationPath = ['validate_doc_update'];

@@ -101,6 +101,8 @@ export class NodeIndexes implements Indexes {
   readonly #options: NodeIndexesOptions;
   readonly #thread: Thread<IndexQuestion>;
   readonly #queue = new ThreadQueue();
+  /** The user who has queried a database last. Its builds count as his. */
+  readonly #askers = new WeakMap<Database, string | undefined>();
   /** By database and definition. */
   readonly #building = new Map<string, Building>();
   /** By database and definition: the latest state of an index that the thread has open. Most queries find nothing new to add. */
@@ -200,8 +202,9 @@ export class NodeIndexes implements Indexes {
     database: Database,
     definition: IndexDefinition,
     update: IndexUpdate,
-    { design = [], reduce }: IndexUse = {},
+    { asker, design = [], reduce }: IndexUse = {},
   ): Promise<OpenIndex> {
+    this.#askers.set(database, asker);
     if (design.length < 2 || update === 'false') return this.#openOne(database, definition, update, reduce);
     // The query that builds a new index waits for the whole design document. Other queries wait only for their own index.
     const mayBeNew = update === 'true' && !this.#designs.knows(design);
@@ -482,7 +485,8 @@ export class NodeIndexes implements Indexes {
     if (this.#isClosed) throw failure('service_unavailable', 'The node is stopping.');
     try {
       const ask = () => this.#thread.ask<Answer>(question, timeMsMax);
-      return await this.#queue.run(database?.name ?? '', ask, { isShort: timeMsMax === undefined });
+      const wish = { isShort: timeMsMax === undefined, asker: database && this.#askers.get(database) };
+      return await this.#queue.run(database?.name ?? '', ask, wish);
     } catch (error) {
       const isClosed = (error as ToldError).isClosed === true;
       if (isClosed || error instanceof ThreadEnded) this.#states.clear();

@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { performance } from 'node:perf_hooks';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { limits } from '../config.ts';
 import { ThreadQueue } from './thread-queue.ts';
 
@@ -9,6 +10,38 @@ describe('The queue of a thread', () => {
     const asked: number[] = [];
     await Promise.all(numbers.map((at) => queue.run('ann', async () => asked.push(at))));
     expect(asked).toEqual(numbers);
+  });
+
+  it('lets a request of several questions wait for one call of a user with many slow databases', async () => {
+    let now = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+    onTestFinished(() => clock.mockRestore());
+    const queue = new ThreadQueue();
+    const answered: string[] = [];
+    let thread = Promise.resolve();
+    const run = (database: string, asker: string, tookMs: number) => {
+      const ask = () => {
+        thread = thread.then(async () => {
+          await new Promise(setImmediate);
+          now += tookMs;
+          answered.push(asker);
+        });
+        return thread;
+      };
+      return queue.run(database, ask, { asker });
+    };
+    const slow = ['a', 'b', 'c', 'd'].map((database) => run(database, 'eve', 5_000));
+    for (let question = 0; question < 3; question++) await run('small', 'ann', 1);
+    now += 1_000;
+    await Promise.all(slow);
+    expect(answered).toEqual(['eve', 'ann', 'ann', 'ann', 'eve', 'eve', 'eve']);
+  });
+
+  it('takes the questions of one user in 2,000 databases', async () => {
+    const queue = new ThreadQueue();
+    const numbers = Array.from({ length: 2_000 }, (_, at) => at);
+    const asked = numbers.map((at) => queue.run(`db${at}`, async () => at, { asker: 'ann' }));
+    expect(await Promise.all(asked)).toEqual(numbers);
   });
 
   it('refuses the tenant whose waiting work is at the limit, and no other', async () => {

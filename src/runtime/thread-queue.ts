@@ -6,6 +6,8 @@
  *    and take turns.
  * 3. After a long question the other tenants may use the thread for the same time. A request asks several questions in a row, so the
  *    slow tenants go on earlier only if the thread has been idle for a moment.
+ * 4. A user may ask in the turns of many tenants. All of them together have one long question in the thread for him, and are slow
+ *    for him when one is.
  */
 
 import { performance } from 'node:perf_hooks';
@@ -25,11 +27,19 @@ interface Wish {
   readonly isShort?: boolean;
   /** The memory that the question holds while it waits. */
   readonly bytes?: number;
+  /** The user who has caused the question, if the tenant is not a user. */
+  readonly asker?: string | undefined;
+}
+
+interface Question {
+  readonly isShort: boolean;
+  readonly asker: string | undefined;
+  readonly start: (isSlow: boolean) => void;
 }
 
 interface Account {
   readonly tenant: string;
-  readonly waiting: Set<{ readonly isShort: boolean; readonly start: (isSlow: boolean) => void }>;
+  readonly waiting: Set<Question>;
   bytes: number;
   running: number;
 }
@@ -37,9 +47,11 @@ interface Account {
 export class ThreadQueue {
   readonly #atOnceMax: number;
   readonly #accounts = new Map<string, Account>();
-  /** By tenant: the time until which it is slow. */
+  /** The askers who have a question in the thread. */
+  readonly #asking = new Set<string | undefined>();
+  /** By tenant or asker: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();
-  /** Tenants that wait because the thread is full, in order. */
+  /** Tenants that wait because the thread is full or their asker is in it, in order. */
   readonly #line = new Set<Account>();
   /** Slow tenants that are ready for their turn, in order. */
   readonly #slowLine = new Set<Account>();
@@ -67,6 +79,7 @@ export class ThreadQueue {
   /** Calls `ask` in the tenant's turn. @throws TercetError `too_many_requests` */
   async run<Answer>(tenant: string, ask: () => Promise<Answer>, wish: Wish = {}): Promise<Answer> {
     const { isShort = false } = wish;
+    const asker = isShort ? undefined : wish.asker;
     const bytes = Math.max(wish.bytes ?? 0, questionBytes);
     const account = this.#accounts.get(tenant) ?? { tenant, waiting: new Set(), bytes: 0, running: 0 };
     if (account.bytes >= limits.threadQueueBytesMax) {
@@ -76,25 +89,24 @@ export class ThreadQueue {
     this.#accounts.set(tenant, account);
     account.bytes += bytes;
     const isSlow = await new Promise<boolean>((start) => {
-      account.waiting.add({ isShort, start });
+      account.waiting.add({ isShort, asker, start });
       this.#advance(account);
+      this.#advanceSlowLine();
     });
     const sentAt = performance.now();
     try {
       return await ask();
     } finally {
       account.bytes -= bytes;
-      this.#answered(account, { isShort, isSlow, sentAt });
+      this.#answered(account, { asker, isShort }, isSlow, sentAt);
     }
   }
 
   #answered(
     account: Account,
-    {
-      isShort,
-      isSlow,
-      sentAt,
-    }: { readonly isShort: boolean; readonly isSlow: boolean; readonly sentAt: number },
+    { asker, isShort }: Omit<Question, 'start'>,
+    isSlow: boolean,
+    sentAt: number,
   ): void {
     const now = performance.now();
     // The thread began this question when it had answered the previous one.
@@ -102,36 +114,49 @@ export class ThreadQueue {
     this.#answeredAt = now;
     account.running -= 1;
     if (isSlow) this.#isSlowRunning = false;
-    else this.#othersRunning -= 1;
+    else {
+      this.#othersRunning -= 1;
+      this.#asking.delete(asker);
+    }
     if (!isShort && tookMs > longMs) {
       for (const [tenant, until] of this.#slowUntil) if (until < now) this.#slowUntil.delete(tenant);
-      this.#slowUntil.set(account.tenant, now + tookMs * slowFactor);
+      for (const name of [account.tenant, asker ?? account.tenant])
+        this.#slowUntil.set(name, now + tookMs * slowFactor);
       this.#othersUntil = now + tookMs;
     } else if (!isSlow) this.#othersAnsweredAt = now;
     if (account.bytes === 0) this.#accounts.delete(account.tenant);
     this.#line.delete(account);
     if (account.waiting.size > 0) this.#line.add(account);
+    // The slow tenants must get their turn also while others keep the thread full.
     this.#advanceSlowLine();
     for (const next of this.#line) {
       if (this.#isFull) break;
-      this.#line.delete(next);
       this.#advance(next);
     }
+    this.#advanceSlowLine();
   }
 
   #advance(account: Account): void {
-    for (const { isShort } of account.waiting) {
+    for (const { asker, isShort } of account.waiting) {
       if (account.running >= (isShort ? shortOnesMax : 1)) break;
-      const isSlow = !isShort && (this.#slowUntil.get(account.tenant) ?? 0) > performance.now();
-      const line = isSlow || this.#slowLine.has(account) ? this.#slowLine : this.#isFull && this.#line;
-      if (line) {
-        line.add(account);
+      const isSlow = !isShort && (this.#isSlow(account.tenant) || this.#isSlow(asker));
+      if (isSlow || this.#slowLine.has(account)) {
+        this.#slowLine.add(account);
         break;
       }
+      if (this.#isFull || this.#asking.has(asker)) {
+        this.#line.add(account);
+        return;
+      }
+      if (asker !== undefined) this.#asking.add(asker);
       this.#othersRunning += 1;
       startNext(account, false);
     }
-    this.#advanceSlowLine();
+    this.#line.delete(account);
+  }
+
+  #isSlow(name: string | undefined): boolean {
+    return name !== undefined && (this.#slowUntil.get(name) ?? 0) > performance.now();
   }
 
   #advanceSlowLine(): void {

@@ -20,9 +20,10 @@ export interface DesignFunctions {
   /**
    * Returns the present function. The feed keeps it, even when the design document changes later.
    * @param request the function's argument beside a document: CouchDB's `req`
+   * @param asker the user who reads the feed, unless he is a server admin
    * @throws TercetError `not_found`
    */
-  filter(database: Database, wish: FilterWish, request: object): ChangesFilter;
+  filter(database: Database, wish: FilterWish, request: object, asker?: string): ChangesFilter;
 }
 
 /** Reads the parameters `filter` and `view`. @throws TercetError `bad_request` */

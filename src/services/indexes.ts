@@ -94,6 +94,8 @@ export interface IndexUse {
   readonly reduce?: IndexReduce | undefined;
   /** The design document through which the index is read. Its other indexes are updated, too. */
   readonly design?: DesignIndexes | undefined;
+  /** The user who asks, unless he is a server admin. His databases have one turn at the thread together. */
+  readonly asker?: string | undefined;
 }
 
 export interface IndexReduce {

@@ -23,6 +23,7 @@
 
 import { type RenderOptions, renderDocument } from '../../document/document.ts';
 import { failure, onceBegun, type TercetError } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type {
   Author,
@@ -36,6 +37,7 @@ import type {
 import { allDocuments } from '../reading/all-documents.ts';
 import { type ReadContext, readDocument } from '../reading/reads.ts';
 import { isDesignId, type Turn } from '../writing/turn.ts';
+import { turnCostMax } from '../writing/turn-cost.ts';
 import { isUnjudged } from '../writing/unjudged.ts';
 import type { Proposal } from './proposals.ts';
 
@@ -56,6 +58,8 @@ export type Judge = (
   functions: ValidationFunctions,
   texts: readonly string[],
   database: string,
+  /** The author of the first write. */
+  author?: Author,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
 export interface ValidationContext extends ReadContext {
@@ -186,7 +190,9 @@ export class Validation {
       const asked: Placed<Write>[] = [];
       let length = 0;
       this.#host.preview((turn) => {
-        for (; next < writes.length && texts.length < proposalsAtOnce && length < textAtOnce; next++) {
+        const hasRoom = () =>
+          texts.length < proposalsAtOnce && length < textAtOnce && turn.cost < turnCostMax;
+        for (; next < writes.length && hasRoom(); next++) {
           const one = writes[next]!;
           const { author } = one.write;
           const proposal = author === undefined || isOfDesign(one) ? undefined : propose(turn, one.write);
@@ -201,7 +207,8 @@ export class Validation {
           asked.push(one);
         }
       });
-      const refusals = texts.length === 0 ? [] : await this.#ask(functions, texts);
+      const refusals = texts.length === 0 ? [] : await this.#ask(functions, texts, asked[0]!.write.author);
+      if (next < writes.length) await yieldIfDue(`database:${this.#context.name}`);
       for (const [at, one] of asked.entries()) {
         const error = refusals[at];
         if (error !== undefined) outcomes[one.place] = { kind: 'failed', id: one.write.id, error };
@@ -214,13 +221,14 @@ export class Validation {
   #ask(
     functions: ValidationFunctions,
     texts: readonly string[],
+    author: Author | undefined,
   ): Promise<readonly (TercetError | undefined)[]> {
     const lost = functions.find(({ text }) => text === undefined);
     if (lost !== undefined) throw lostDesign(lost.id);
     const { judge } = this.#context;
     if (judge === undefined)
       throw failure('not_implemented', 'Functions of design documents do not run here.');
-    return judge(functions, texts, this.#context.name);
+    return judge(functions, texts, this.#context.name, author);
   }
 
   #argumentsOf({ document, former }: Proposal, author: Author): string {

@@ -13,6 +13,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { formatPosition, parsePosition } from '../../replication/position.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import { decodeChange, decodeHead, type Head } from '../storage/records.ts';
@@ -44,6 +45,7 @@ interface ListContext {
   readonly store: Store;
   readonly keys: DatabaseKeys;
   readonly incarnation: string;
+  readonly name: string;
 }
 
 /** The key of a document in the list; undefined when the document is not in conflict. */
@@ -74,6 +76,7 @@ export async function listConflicts(
       last = numberOf(key);
       const row = rowAt(context, last);
       if (row !== undefined) rows.push(row);
+      await yieldIfDue(`database:${context.name}`);
     }
   }
   const isMore = count > limit && last !== undefined;

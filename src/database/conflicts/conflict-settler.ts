@@ -26,6 +26,7 @@ import type { ApplySettings } from '../writing/apply.ts';
 import { recordOf } from '../writing/edited-revision.ts';
 import { settle } from '../writing/placing.ts';
 import type { Turn } from '../writing/turn.ts';
+import { whileRoom } from '../writing/turn-cost.ts';
 import { beyondBudget, inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';
 import { gatherSides, type Sides, settleSides } from './merge-sides.ts';
 import { resolvableLeaf } from './siblings.ts';
@@ -319,7 +320,8 @@ function someSides(turn: Turn, head: Head) {
 /** Ends these leaves with derived tombstones, which are the same on every node. */
 function end(turn: Turn, before: Head, revisions: readonly Revision[], settings: ApplySettings): void {
   const { id } = before;
-  for (const parent of revisions) {
+  // The document comes again with the leaves that do not fit into this turn.
+  for (const parent of whileRoom(turn, revisions)) {
     const head = turn.head(id) ?? before;
     const revision = derivedTombstone(parent, settings.digest);
     const node: RevisionNode = { revision, parents: [parent], deleted: true, stored: true };

@@ -8,7 +8,9 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { mergeBase } from '../../document/merge/merge-base.ts';
 import {
   type MergeBase,
+  type Resolution,
   type ResolvableLeaf,
+  resolve,
   type Settlement,
   settleLeaves,
 } from '../../document/merge/resolve.ts';
@@ -60,7 +62,7 @@ export function gatherSides(
   };
 }
 
-function bytesOf({ attachments, body }: BodyRecord): number {
+export function bytesOf({ attachments, body }: BodyRecord): number {
   return attachments.reduce((sum, { blob, name }) => sum + blob.length + name.length, body.length);
 }
 
@@ -68,6 +70,12 @@ export function settleSides(sides: Sides): Settlement | Needs {
   const base = baseOfSides(sides);
   if (base.kind === 'needs') return base;
   return settleLeaves(ruleNamed(sides.rule), { leaves: sides.leaves, base }, digest128);
+}
+
+/** The merge of a leaderless database, which also merges sides with equal contents. */
+export function mergeSiblings(sides: Sides): Resolution | Needs {
+  const base = baseOfSides(sides);
+  return base.kind === 'needs' ? base : resolve('merge', { leaves: sides.leaves, base }, digest128);
 }
 
 function baseOfSides({ ancestors, graph, leaves, rule }: Sides): MergeBase | Needs {

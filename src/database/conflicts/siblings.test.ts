@@ -1,7 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Revision } from '../../document/graph/revision.ts';
+import { resolve } from '../../document/merge/resolve.ts';
 import type { Stamp } from '../../document/stamp.ts';
+import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -135,5 +137,42 @@ describe('siblings', () => {
     const database = await openLeaderlessDatabase({ resolver: 'siblings' });
     await database.insert([arrival('x', 1, [a], { n: 1 }), arrival('x', 1, [b], { n: 1 })]);
     expect(conflictsOf(database, 'x')).toEqual([`1-${a}`]);
+  });
+});
+
+describe('siblings that are too much for a turn', () => {
+  const many = Object.fromEntries(Array.from({ length: 10_000 }, (_, index) => [`f${index}`, index]));
+
+  it('are merged afterwards, into the revision that the rule makes of them', async () => {
+    const database = await openLeaderlessDatabase({ resolver: 'merge' });
+    const root = arrival('x', 1, [a], many);
+    const sides = [b, c].map((id, ms) => ({
+      ...arrival('x', 2, [id, a], { ...many, [id]: 1 }),
+      stamp: at(ms),
+    }));
+    await database.insert([root, ...sides]);
+    expect(conflictsOf(database, 'x')).toHaveLength(1);
+    await database.conflictsSettled();
+    const leaves = sides.map((side) => ({ ...side, attachments: [] }));
+    const base = { kind: 'known', body: root.body, attachments: [] } as const;
+    const merge = resolve('merge', { leaves, base }, digest128);
+    const { revision, stamp } = merge.kind === 'merged' ? merge.revision : expect.unreachable();
+    expect(database.read('x', { conflicts: true })).toMatchObject({
+      document: { revision, stamp, conflicts: undefined },
+    });
+  });
+
+  it.each(['found', 'deleted'])('lose to the latest one afterwards, which is %s', async (kind) => {
+    const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
+    const pad = 'x'.repeat(4_000_000);
+    const sides = [...'12345678'].map((digit, ms) => ({
+      ...arrival('x', 2, [digit.repeat(32), a], { digit, pad }, kind === 'deleted' && ms === 0),
+      stamp: at(10 - ms),
+    }));
+    await database.insert(sides);
+    expect(conflictsOf(database, 'x')).not.toEqual([]);
+    await database.conflictsSettled();
+    expect([database.read('x').kind, conflictsOf(database, 'x')]).toEqual([kind, []]);
+    if (kind === 'found') expect(bodyValue(database, 'x')).toMatchObject({ digit: '1' });
   });
 });

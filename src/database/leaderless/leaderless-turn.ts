@@ -77,6 +77,8 @@ interface GraveChange {
 }
 
 export class LeaderlessTurn {
+  /** Ids of documents whose siblings were too much for this turn. */
+  readonly putOff = new Set<string>();
   readonly #context: LeaderlessTurnContext;
   readonly #counters: LeaderlessCounters;
   readonly #sums: TurnSums;

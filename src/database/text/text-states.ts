@@ -44,12 +44,9 @@ export class TextStates {
     const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
     const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
     if (made !== undefined) return made;
-    const weight = (spent.get(turn) ?? 0) + weightOf(edit);
     // The texts of a request are written in their order.
-    if (weight <= inPlaceWeightMax && !this.areWanted) {
-      spent.set(turn, weight);
-      return doJob({ name: 'withState', input: edit });
-    }
+    const inTurn = this.areWanted ? undefined : withStateInTurn(turn, edit);
+    if (inTurn !== undefined) return inTurn;
     if (this.#wantedBytes < waitingBytesMax) {
       this.#wanted.push({ id, key, edit });
       this.#wantedBytes += edit.before?.length ?? 0;
@@ -87,6 +84,14 @@ export class TextStates {
       return error;
     }
   }
+}
+
+/** Undefined when the turn cannot afford the state. */
+export function withStateInTurn(turn: Turn, edit: TextEdit): Uint8Array | undefined {
+  const weight = (spent.get(turn) ?? 0) + weightOf(edit);
+  if (weight > inPlaceWeightMax) return undefined;
+  spent.set(turn, weight);
+  return doJob({ name: 'withState', input: edit });
 }
 
 export function withStates(edits: readonly DocumentEdit[], states: TextStates): readonly DocumentEdit[] {

@@ -19,10 +19,9 @@ import { deriveRevision, generationMax, generationOf } from '../../document/grap
 import { nodeOf } from '../../document/graph/revision-graph.ts';
 import { latestLeavesOf } from '../../document/graph/revision-path.ts';
 import { failure, TercetError } from '../../errors.ts';
-import { doJob } from '../conflicts/merge-jobs.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
-import { isTextEdit } from '../text/text-states.ts';
+import { isTextEdit, withStateInTurn } from '../text/text-states.ts';
 import type { Turn } from './turn.ts';
 import { unjudgedError } from './unjudged.ts';
 
@@ -62,16 +61,9 @@ export function editedRevision(
   if (generation > generationMax) return { kind: 'failed', error: lastGeneration() };
   const before = head !== undefined && base !== undefined ? recordOf(turn, head, base) : undefined;
   const others = edit.sides?.filter((side) => side !== base) ?? [];
-  const attachments = settleAttachments(turn, edit.attachments, generation, (wanted) => {
-    const { digest, name, revpos } = wanted;
-    // A stub with another `revpos` belongs to a document that had another attachment under this name.
-    const kept = before?.attachments.find(
-      (stub) => stub.name === name && (revpos === undefined || stub.revpos === revpos),
-    );
-    if (head === undefined || others.length === 0 || (kept !== undefined && kept.digest === digest))
-      return kept;
-    return ofAnotherSide(turn, head, { others, generation }, wanted) ?? kept;
-  });
+  const find =
+    edit.attachments.length === 0 ? () => undefined : stubFinder(turn, head, { before, generation, others });
+  const attachments = settleAttachments(turn, edit.attachments, generation, find);
   if (attachments.kind === 'missing') return { kind: 'failed', error: missingStub(attachments.stub) };
   const { stubs } = attachments;
   const parents = base === undefined ? [] : [base, ...others];
@@ -82,26 +74,46 @@ export function editedRevision(
   const body =
     deleted || !isTextEdit(text)
       ? edit.body
-      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ?? doJob({ name: 'withState', input: text }));
+      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ??
+        withStateInTurn(turn, text) ??
+        unjudgedError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'made', revision, parents, stubs, body };
 }
 
-/** An attachment that a merge takes from another side than its base. It is new on the base's branch. */
-function ofAnotherSide(
+/** Finds a kept attachment in the base. A merge may take it from another side, and it is then new on the base's branch. */
+function stubFinder(
   turn: Turn,
-  head: Head,
-  { generation, others }: { readonly others: readonly Revision[]; readonly generation: number },
-  { digest, name }: KeptAttachment,
-): AttachmentStub | undefined {
-  for (const side of others) {
-    const stub = recordOf(turn, head, side)?.attachments.find((each) => each.name === name);
-    if (stub !== undefined && (digest === undefined || stub.digest === digest))
-      return { ...stub, revpos: generation };
-  }
-  return undefined;
+  head: Head | undefined,
+  {
+    before,
+    generation,
+    others,
+  }: {
+    readonly before: BodyRecord | undefined;
+    readonly others: readonly Revision[];
+    readonly generation: number;
+  },
+): (wanted: KeptAttachment) => AttachmentStub | undefined {
+  const own = new Map(before?.attachments.map((stub) => [stub.name, stub]));
+  /** By name and digest, and by name alone. Each side is read once, and only when a stub needs it. */
+  const ofOthers = new Map<string, AttachmentStub>();
+  const keyOf = (name: string, digest = '') => `${digest} ${name}`;
+  const unread = others.toReversed();
+  return ({ digest, name, revpos }) => {
+    const named = own.get(name);
+    // A stub with another `revpos` belongs to a document that had another attachment under this name.
+    const kept = revpos === undefined || named?.revpos === revpos ? named : undefined;
+    if (head === undefined || (kept !== undefined && kept.digest === digest)) return kept;
+    while (unread.length > 0 && !ofOthers.has(keyOf(name, digest)))
+      for (const stub of recordOf(turn, head, unread.pop()!)?.attachments ?? [])
+        for (const key of [keyOf(stub.name, stub.digest), keyOf(stub.name)])
+          if (!ofOthers.has(key)) ofOthers.set(key, stub);
+    const other = ofOthers.get(keyOf(name, digest));
+    return other === undefined ? kept : { ...other, revpos: generation };
+  };
 }
 
 /** The answer for an edit that was done before. Undefined when it was not, or when it has no key. */

@@ -17,6 +17,8 @@ export const costOf = {
   document: 8,
   attachment: 8,
   byte: 1 / 400,
+  /** A byte of one side of a merge, for each side. */
+  mergedByte: 1 / 6,
   /** A revision of a graph that is read and stored, or of a path that arrives. */
   revision: 1,
   /** A revision of a graph that is in memory already and changes once more. */

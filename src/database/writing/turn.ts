@@ -89,6 +89,8 @@ export interface TurnResult {
   readonly designs: readonly string[];
   /** The changed sums of the hash tree, in a leaderless database. */
   readonly sums?: LeaderlessResult['sums'] | undefined;
+  /** See LeaderlessTurn. */
+  readonly putOff?: ReadonlySet<string> | undefined;
 }
 
 export interface TurnContext {
@@ -434,7 +436,15 @@ export class Turn {
     }
     const counterBytes = Buffer.from(JSON.stringify(counters));
     operations.push({ kind: 'put', key: keys.single(keyKinds.counters), value: counterBytes });
-    return { operations, counters, buckets, settings, designs, sums: leaderless?.sums };
+    return {
+      operations,
+      counters,
+      buckets,
+      settings,
+      designs,
+      sums: leaderless?.sums,
+      putOff: this.leaderless?.putOff,
+    };
   }
 
   #settingsWritten(): Uint8Array | undefined {

@@ -46,7 +46,7 @@ export function receive(entry: Entry, arrival: SyncedDocument, writing: Writing)
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
 function stemmedThrough(graph: RevisionGraph): number {
-  const { known } = lineageOf(graph, graph.leaves[0]!.revision);
+  const known = lineageOf(graph, graph.leaves[0]!.revision);
   return generationOf(graph.nodes.findLast(({ revision }) => known.has(revision))!.revision) - 1;
 }
 

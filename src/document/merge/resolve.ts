@@ -28,7 +28,7 @@ import {
   generationOf,
   type Revision,
 } from '../graph/revision.ts';
-import { indexOfRevision, type RevisionGraph } from '../graph/revision-graph.ts';
+import type { RevisionGraph } from '../graph/revision-graph.ts';
 import { compareLeaves } from '../graph/winner.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
@@ -143,17 +143,24 @@ export function commonAncestor(
   graph: RevisionGraph,
   revisions: readonly Revision[],
 ): Revision | 'none' | 'stemmed' {
-  let shared: ReadonlySet<Revision> | undefined;
-  let isAnyStemmed = false;
+  // One pass from the newest revision to the oldest. Each side has a bit, which a revision hands on to its parents.
+  const reached = new Map<Revision, bigint>();
+  const reach = (revision: Revision, sides: bigint) =>
+    reached.set(revision, (reached.get(revision) ?? 0n) | sides);
+  let all = 0n;
   for (const revision of revisions) {
-    // One side at a time, so that memory holds one history, not those of a thousand sides.
-    const { isStemmed, known } = lineageOf(graph, revision);
-    shared = shared === undefined ? known : new Set([...shared].filter((each) => known.has(each)));
-    isAnyStemmed ||= isStemmed;
+    reach(revision, all + 1n);
+    all = 2n * all + 1n;
   }
-  const common = shared && graph.nodes.find(({ revision }) => shared.has(revision));
-  if (common !== undefined) return common.revision;
-  return isAnyStemmed ? 'stemmed' : 'none';
+  for (const { parents, revision } of graph.nodes) {
+    const sides = reached.get(revision);
+    if (sides === all) return revision;
+    if (sides === undefined) continue;
+    // A revision stays in the map if the history before it is not known.
+    if (parents.length > 0 || generationOf(revision) === 1) reached.delete(revision);
+    for (const parent of parents) reach(parent, sides);
+  }
+  return reached.size > 0 ? 'stemmed' : 'none';
 }
 
 function resolveByTime(
@@ -299,23 +306,16 @@ function compareTimes(a: Stamp | undefined, b: Stamp | undefined): number {
   return compareStamps(a, b);
 }
 
-/** A revision and all its ancestors. It is stemmed when a path back ends before the first generation. */
-export function lineageOf(
-  graph: RevisionGraph,
-  revision: Revision,
-): { readonly known: ReadonlySet<Revision>; readonly isStemmed: boolean } {
+/** A revision and all its ancestors that the graph has. */
+export function lineageOf({ nodes }: RevisionGraph, revision: Revision): ReadonlySet<Revision> {
+  const wanted = new Set([revision]);
   const known = new Set<Revision>();
-  let isStemmed = false;
-  const open = [revision];
-  for (let next = open.pop(); next !== undefined; next = open.pop()) {
-    if (known.has(next)) continue;
-    const node = graph.nodes[indexOfRevision(graph.nodes, next)];
-    if (node === undefined || (node.parents.length === 0 && generationOf(next) > 1)) isStemmed = true;
-    if (node === undefined) continue;
-    known.add(next);
-    open.push(...node.parents);
+  for (const node of nodes) {
+    if (!wanted.has(node.revision)) continue;
+    known.add(node.revision);
+    for (const parent of node.parents) wanted.add(parent);
   }
-  return { known, isStemmed };
+  return known;
 }
 
 function memberOf(object: JsonObject, name: string): unknown {
@@ -331,5 +331,7 @@ function parsed(body: Uint8Array): JsonObject {
 }
 
 function isEqual(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, index) => byte === b[index]);
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) at++;
+  return at === a.length && at === b.length;
 }

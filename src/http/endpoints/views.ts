@@ -123,7 +123,12 @@ async function prepare(
   const { definition, reduce } = view;
   const isRaw = definition.kind === 'map' && definition.collation === 'raw';
   const wanted = viewQuery(query, { hasReduce: reduce !== undefined, isRaw });
-  const index = await indexesOf(exchange).open(database, definition, wanted.update, { design, reduce });
+  const asker = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  const index = await indexesOf(exchange).open(database, definition, wanted.update, {
+    asker,
+    design,
+    reduce,
+  });
   const sequence = wanted.showsSequence ? `,"update_seq":"${index.sequence}"` : '';
   if (reduce !== undefined && wanted.groupLevel !== undefined) {
     const groups = groupsOf(index, wanted, reduce);

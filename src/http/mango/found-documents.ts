@@ -192,7 +192,8 @@ function openIndex({ database, exchange, request }: Finding, index: FieldIndex):
   const { indexes } = exchange.services;
   if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
   const design = designIndexes(database, index.design);
-  return indexes.open(database, definitionOf(index), request.update ? 'true' : 'false', { design });
+  const asker = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  return indexes.open(database, definitionOf(index), request.update ? 'true' : 'false', { asker, design });
 }
 
 interface Row {

@@ -1,0 +1,140 @@
+/**
+ * Settles the siblings that were too much for their turn (siblings.ts), in the background and with the same result. The list of
+ * these documents is in memory. After a restart, such siblings wait for the merge of another replica, or for the next write.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Revision } from '../../document/graph/revision.ts';
+import { type Resolution, type ResolvableLeaf, resolve } from '../../document/merge/resolve.ts';
+import { runInSlices, type Tenant } from '../../runtime/time-slices.ts';
+import type { DatabaseContext } from '../context.ts';
+import type { Database } from '../database.ts';
+import type { BodyRecord, Head } from '../storage/records.ts';
+import { recordOf } from '../writing/edited-revision.ts';
+import type { Turn } from '../writing/turn.ts';
+import { beyondBudget, runJob } from './merge-queue.ts';
+import { contentBytesMax, gatherSides } from './merge-sides.ts';
+import { keepResolution, sidesOf } from './siblings.ts';
+
+/** Revisions that belong together may need several turns. The rule should see all of them. */
+const restMs = 200;
+const noContent: BodyRecord = { attachments: [], body: new Uint8Array(0) };
+
+export class SiblingSettler {
+  readonly #database: Database;
+  readonly #context: DatabaseContext;
+  readonly #tenant: Tenant;
+  readonly #ids = new Set<string>();
+  readonly #stopping = new AbortController();
+  /** Undefined while no document waits. */
+  running: Promise<void> | undefined;
+
+  constructor(database: Database, context: DatabaseContext) {
+    this.#database = database;
+    this.#context = context;
+    this.#tenant = `database:${database.name}`;
+  }
+
+  add(id: string): void {
+    this.#ids.add(id);
+    this.running ??= this.#run();
+  }
+
+  stop(): Promise<void> | undefined {
+    this.#stopping.abort();
+    return this.running;
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stopping;
+    do {
+      await sleep(restMs);
+      const ids = [...this.#ids];
+      this.#ids.clear();
+      for (const id of ids)
+        await this.#settle(id).catch((cause: unknown) => {
+          if (!signal.aborted)
+            this.#context.onBackgroundFailure(`settling the siblings of ${JSON.stringify(id)}`, cause);
+        });
+    } while (this.#ids.size > 0 && !signal.aborted);
+    this.running = undefined;
+  }
+
+  /** Gives up when the document changes meanwhile. The turn of that change settles it, or adds it again. */
+  async #settle(id: string): Promise<void> {
+    const database = this.#database;
+    const [head, rule] = database.preview((turn) => [turn.head(id), turn.leaderless?.resolver] as const);
+    if (head === undefined || (rule !== 'merge' && rule !== 'last-write-wins')) return;
+    const leaves = await runInSlices(this.#tenant, this.#read(head, rule));
+    if (leaves === undefined) return;
+    const merged = rule === 'merge' ? await this.#merge(head, leaves) : undefined;
+    await database.submit((turn) => {
+      const now = turn.head(id);
+      if (now === undefined || turn.leaderless?.resolver !== rule) return;
+      if (leavesOf(now) !== leavesOf(head)) return;
+      const settings = database.applySettings();
+      const sides = {
+        leaves: leaves.map((leaf) => withContent(turn, now, leaf)),
+        base: { kind: 'none' },
+      } as const;
+      keepResolution(turn, now, merged ?? resolve(rule, sides, settings.digest), settings);
+    });
+  }
+
+  /** Undefined when a leaf has been replaced. Last-write-wins gets no bodies, because together they may not fit into memory. */
+  *#read(head: Head, rule: 'merge' | 'last-write-wins'): Generator<void, ResolvableLeaf[] | undefined> {
+    const leaves: ResolvableLeaf[] = [];
+    let bytes = 0;
+    for (const { deleted, revision } of sidesOf(head, rule)) {
+      const record = this.#recordOf(head, revision);
+      if (record === undefined) return undefined;
+      const { attachments, body } = rule === 'merge' ? record : noContent;
+      bytes += body.length;
+      if (bytes > contentBytesMax) throw beyondBudget('mergeHeapMegabytesMax');
+      leaves.push({ revision, deleted, attachments, body, stamp: record.stamp });
+      yield;
+    }
+    return leaves;
+  }
+
+  async #merge(
+    head: Head,
+    leaves: readonly ResolvableLeaf[],
+    needed: readonly Revision[] = [],
+  ): Promise<Resolution> {
+    const input = gatherSides(head, { leaves, needed, rule: 'merge' }, (revision) =>
+      this.#recordOf(head, revision),
+    );
+    if (input === undefined) throw beyondBudget('mergeHeapMegabytesMax');
+    const result = await runJob({
+      tenant: this.#tenant,
+      name: 'mergeSiblings',
+      signal: this.#stopping.signal,
+      read: () => ({ input, weight: input.bytes + input.steps }),
+    });
+    return result.kind === 'needs' ? this.#merge(head, leaves, [...needed, ...result.revisions]) : result;
+  }
+
+  #recordOf(head: Head, revision: Revision): BodyRecord | undefined {
+    return this.#database.preview((turn) => recordOf(turn, head, revision));
+  }
+}
+
+/** The content is read when the rule asks for it, which last-write-wins does for the latest leaf alone. */
+function withContent(turn: Turn, head: Head, { deleted, revision, stamp }: ResolvableLeaf): ResolvableLeaf {
+  return {
+    revision,
+    deleted,
+    stamp,
+    get attachments() {
+      return recordOf(turn, head, revision)!.attachments;
+    },
+    get body() {
+      return recordOf(turn, head, revision)!.body;
+    },
+  };
+}
+
+function leavesOf({ graph }: Head): string {
+  return graph.leaves.map(({ revision }) => revision).join();
+}
