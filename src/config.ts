@@ -97,6 +97,8 @@ export const limits = {
   documentRevisionsMax: 25_000,
   /** The attachments of one document, unless a server admin writes it. */
   documentAttachmentsMax: 2_000,
+  /** A sign-up. While users' databases have a size, also a user's own document in `_users`, and a `_security` that a user writes. */
+  userRecordBytesMax: 65_536,
   changesHeartbeatMsDefault: 60_000,
   changesTimeoutMsDefault: 60_000,
 } as const;

@@ -9,6 +9,8 @@ interface ErrorShape {
   readonly status: number;
   readonly error: string;
   readonly reason: string;
+  /** The limit behind every such error. Other nodes and threads pass on only the code and the reason. */
+  readonly limit?: string;
 }
 
 const table = {
@@ -185,6 +187,7 @@ const table = {
     status: 507,
     error: 'quota_exceeded',
     reason: 'The database is full; the write did not happen.',
+    limit: 'couch_peruser/bytes_max',
   },
   write_outcome_unknown: {
     status: 503,
@@ -246,7 +249,7 @@ export class TercetError extends Error {
     this.error = row.error;
     this.reason = reason ?? row.reason;
     this.retryAfterSeconds = details.retryAfterSeconds;
-    this.limit = details.limit;
+    this.limit = details.limit ?? row.limit;
     this.subcode = details.subcode;
     this.writeOutcome = code === 'write_outcome_unknown' ? 'unknown' : 'did_not_happen';
   }
@@ -254,9 +257,7 @@ export class TercetError extends Error {
 
 /** Makes an error from the table; `reason` replaces the default sentence. */
 export function failure(code: ErrorCode, reason?: string, details?: FailureDetails): TercetError {
-  // Other nodes and threads pass on only the code and the reason.
-  const implied = code === 'quota_exceeded' ? { limit: 'couch_peruser/bytes_max' } : undefined;
-  return new TercetError(code, table[code], reason, details ?? implied);
+  return new TercetError(code, table[code], reason, details);
 }
 
 export function noDatabase(): TercetError {

@@ -13,7 +13,7 @@ import { isLost } from '../store/changed-on-disk.ts';
 import { keyKinds } from '../store/keys.ts';
 import type { CommitOptions } from '../store/store.ts';
 import { proposedByEdit, proposedByReplication } from './admission/proposals.ts';
-import { SizeLimit } from './admission/size-limit.ts';
+import { type Room, SizeLimit } from './admission/size-limit.ts';
 import { readDesigns, Validation } from './admission/validation.ts';
 import {
   type ConflictsPage,
@@ -77,6 +77,7 @@ import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
 import { type BlobContent, Blobs } from './storage/blobs.ts';
 import { compactDatabase, isCompactionDue, isCompactionOwed } from './storage/compaction.ts';
 import { type PurgeRecord, purgeRecords } from './storage/purge-records.ts';
+import { bytesPut } from './storage/weight.ts';
 import { TextStates, withStates } from './text/text-states.ts';
 import type { ApplySettings } from './writing/apply.ts';
 import { type InTurnContext, LocalWrites } from './writing/local-writes.ts';
@@ -243,7 +244,7 @@ export class Database {
     const states = new TextStates(this.name);
     return this.#validation.write(withStates(edits, states), {
       propose: (turn, edit) => proposedByEdit(turn, edit, this.#applySettings),
-      write: (judged) => this.#withinSize(judged, (fitting) => this.#writes.edit(fitting, options)),
+      write: (judged) => this.#withinSize(judged, options, (fitting) => this.#writes.edit(fitting, options)),
       settled: (ids) =>
         states.areWanted
           ? states.prepare(ids).then(() => this.#writes.settled?.(ids))
@@ -264,6 +265,7 @@ export class Database {
         proposedByEdit(turn, edit, this.#applySettings),
       );
       const write = () => transact({ edits: judged, reads }, options);
+      options.room?.unreserve();
       const outcome = await (this.#sizeFor(edits[0]?.author)?.all(judged, write) ?? write());
       // Without the states, a transaction cannot tell whether it was made before.
       if (outcome.kind !== 'written' && states.areWanted) {
@@ -298,7 +300,8 @@ export class Database {
   async insert(revisions: readonly ReplicatedRevision[], options: WriteOptions = {}): Promise<EditOutcome[]> {
     const outcomes = await this.#validation.write(revisions, {
       propose: proposedByReplication,
-      write: (judged) => this.#withinSize(judged, (fitting) => this.#writes.insert(fitting, options)),
+      write: (judged) =>
+        this.#withinSize(judged, options, (fitting) => this.#writes.insert(fitting, options)),
       settled: (ids) => this.#writes.settled?.(ids),
     });
     return outcomes.filter((outcome) => outcome.kind === 'failed');
@@ -472,8 +475,7 @@ export class Database {
   /** Streams a content in. Equal contents are stored once. @throws TercetError too_large above `bytesMax` */
   storeBlob(content: BlobContent, bytesMax: number, options: WriteOptions = {}): Promise<BlobReference> {
     this.#mustExist();
-    const store = (counted: BlobContent) => this.#writes.storeBlob(counted, bytesMax, options);
-    return this.#sizeFor(options.author)?.content(content, store) ?? store(content);
+    return this.#writes.storeBlob(content, bytesMax, options);
   }
 
   /** Streams a content out, from byte `start` up to but not including `end`. */
@@ -492,11 +494,23 @@ export class Database {
     return this.#context.sizes?.bytesMax(this.name);
   }
 
+  /** Room for the contents of a user's request. Undefined: there is no size, or another node decides on writes. */
+  room(): Room | undefined {
+    return this.#writes.decidesHere?.() === false ? undefined : this.#sizeLimit()?.room();
+  }
+
+  /** See SizeLimit.indexBytesMax. Undefined: indexes may have any size. */
+  indexBytesMax(options: { readonly isAnew: boolean }): Promise<number> | undefined {
+    return this.#sizeLimit()?.indexBytesMax(options);
+  }
+
   /** The writes of one call have one author. */
   #withinSize<Write extends DocumentEdit | ReplicatedRevision>(
     writes: readonly Write[],
+    { room }: WriteOptions,
     write: (fitting: readonly Write[]) => Promise<EditOutcome[]>,
   ): Promise<EditOutcome[]> {
+    room?.unreserve();
     return this.#sizeFor(writes[0]?.author)?.some(writes, write) ?? write(writes);
   }
 
@@ -504,11 +518,15 @@ export class Database {
     return author === undefined || author.isAdmin ? undefined : this.#sizeLimit();
   }
 
+  /** A size that was taken away may come back, so its count goes on. */
+  #noteStored(bytes: () => number): void {
+    if (this.#gone === undefined) (this.#size ?? this.#sizeLimit())?.stored(bytes());
+  }
+
   #sizeLimit(): SizeLimit | undefined {
     if (this.bytesMax === undefined) return undefined;
     this.#size ??= new SizeLimit(this.#context, {
       database: this,
-      counters: () => this.#counters,
       settled: (ids) => this.#writes.settled?.(ids),
       compact: () => {
         if (this.#gone === undefined) this.compact();
@@ -758,7 +776,7 @@ export class Database {
   /** The contents of attachments, for installing chunks that another replica cut. */
   get blobs(): Blobs {
     if (this.#blobs === undefined) {
-      this.#blobs = new Blobs(this.#context);
+      this.#blobs = new Blobs({ ...this.#context, onStored: (bytes) => this.#noteStored(() => bytes) });
       if (this.#gone !== undefined) void this.#blobs.retire();
     }
     return this.#blobs;
@@ -840,11 +858,11 @@ export class Database {
     this.#validation.designsChanged(result.designs);
     if (result.sums !== undefined) this.leaderless?.tree.adopt(result.sums);
     for (const [bucket, count] of result.buckets) this.#buckets.set(bucket, count);
+    this.#noteStored(() => bytesPut(operations));
     if (!changed) return this.#context.onCommit(false);
     if (this.#compaction === undefined && this.#gone === undefined && isCompactionDue(this.#counters)) {
       this.compact();
     }
-    if (this.#gone === undefined) this.#sizeLimit()?.watch();
     this.#commits.committed();
     this.#context.onCommit(true);
   }

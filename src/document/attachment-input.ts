@@ -9,7 +9,7 @@ const base64Pattern = /^[A-Za-z0-9+/]*={0,2}$/;
 const contentTypeDefault = 'application/octet-stream';
 /** The characters that an HTTP header can carry (RFC 9110 §5.5), because the content type will be sent back in one. */
 const contentTypePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
-const contentTypeLengthMax = 1_024;
+export const contentTypeLengthMax = 1_024;
 
 /**
  * Checks only the form. Sizes and digests are checked when the content is read.

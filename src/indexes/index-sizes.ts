@@ -34,10 +34,7 @@ export class IndexSizes {
     return bytes + (this.#written.get(database) ?? 0);
   }
 
-  /**
-   * Indexes may take the whole size, whatever the documents take, so that a full database can be queried.
-   * @throws TercetError `quota_exceeded`
-   */
+  /** @throws TercetError `quota_exceeded` */
   async admit(
     documents: readonly IndexedDocument[],
     { bytesMax, database }: { readonly database: number; readonly bytesMax: number },
@@ -49,7 +46,7 @@ export class IndexSizes {
     if (wanted === 0) return;
     const fits = async (reclaims: boolean) => (await this.bytes(database, { reclaims })) + wanted <= bytesMax;
     if (wanted > bytesMax || !((await fits(false)) || (await fits(true)))) {
-      const reason = `The indexes of this database may have ${bytesMax} bytes. Emit less, or delete documents or indexes.`;
+      const reason = `The size of this database leaves ${bytesMax} bytes for its indexes. Emit less, or delete documents or indexes.`;
       throw failure('quota_exceeded', reason);
     }
     this.#written.set(database, (this.#written.get(database) ?? 0) + wanted);

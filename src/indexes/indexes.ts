@@ -347,6 +347,7 @@ export class NodeIndexes implements Indexes {
     if (changed.length === 0) requireRunning(state);
     if (database.hasAll(state.at)) return state;
     const { index } = state;
+    const bytesMax = await database.indexBytesMax({ isAnew: state.at === undefined });
     const feed = database.indexFeed(state.at);
     const underWay: Promise<IndexState>[] = [];
     const send = (take: () => Promise<IndexState>) => {
@@ -363,7 +364,6 @@ export class NodeIndexes implements Indexes {
     const areNew = feed.from === 0 && (feed.isAnew || state.at === undefined);
     if (feed.isAnew || hasRemains) send(() => this.#ask(database, { kind: 'clear', index }));
     let after = feed.from;
-    const { bytesMax } = database;
     const size =
       bytesMax === undefined ? undefined : { database: this.#identityOf(database).number, bytesMax };
     for await (const { documents, through } of batchesOf(feed, definition)) {

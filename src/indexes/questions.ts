@@ -85,7 +85,7 @@ export type IndexQuestion =
       readonly through: IndexedPlace;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
-      /** The number of the database and its size, if it has one. */
+      /** The number of the database, and the room for all its indexes if it has a size. */
       readonly size: { readonly database: number; readonly bytesMax: number } | undefined;
     }
   /** Answers the bytes of all indexes of a database. */

@@ -38,7 +38,7 @@ export class UserDatabases implements UserDatabaseServices {
   readonly #context: UserDatabasesContext;
   #known: { readonly written: SettingSections; readonly section: PerUserSection } | undefined;
 
-  #advice = '';
+  #warning = '';
 
   constructor(context: UserDatabasesContext) {
     this.#context = context;
@@ -66,21 +66,26 @@ export class UserDatabases implements UserDatabaseServices {
     return Number(this.section().bytes_max) || undefined;
   }
 
-  /** Warns whenever the settings begin to let strangers take too much. */
-  warnOfOpenSignUp(): void {
+  haveSize(): boolean {
+    return Number(this.#enabledSection()?.bytes_max) > 0;
+  }
+
+  /** Warns whenever the settings begin to let users take too much. That includes a start at which a flag was forgotten. */
+  warnOfOpenDoors(): void {
     const { databases, log, written } = this.#context;
-    if (this.#enabledSection() === undefined || !databases.has('_users')) return;
-    const { bytes_max: bytesMax, member_only: isMemberOnly } = this.section();
+    const section = this.#enabledSection();
+    if (section === undefined) return;
     const isEditable = written.sections().get('couchdb')?.get('users_db_security_editable') === 'true';
-    const missing = [
-      ...(isMemberOnly === 'true' ? [] : ['--per-user-member-only on, or strangers run functions here']),
-      ...(Number(bytesMax) > 0 ? [] : ['--per-user-bytes-max, or one stranger can fill the disk']),
-    ];
-    const isOpen = isEditable && isPublic(databases.get('_users').security());
-    const advice = isOpen ? missing.join('; and ') : '';
-    if (advice !== '' && advice !== this.#advice)
-      log.warn({}, `anybody can sign up and gets a database: add ${advice}`);
-    this.#advice = advice;
+    const isOpen = isEditable && databases.has('_users') && isPublic(databases.get('_users').security());
+    const runsFunctions = isOpen && section.member_only !== 'true';
+    const advice = [
+      ...(runsFunctions ? ['--per-user-member-only on, or strangers run functions here'] : []),
+      ...(this.haveSize() ? [] : ['--per-user-bytes-max, or one user can fill the disk']),
+    ].join('; and ');
+    const who = isOpen ? 'anybody can sign up and' : 'each user';
+    const warning = advice && `${who} gets a database: add ${advice}`;
+    if (warning !== '' && warning !== this.#warning) log.warn({}, warning);
+    this.#warning = warning;
   }
 
   existsFor(user: string): boolean {

@@ -6,6 +6,8 @@ export interface UserDatabaseServices {
   /** The values of `couch_peruser` that options of this node fix. */
   readonly byOption: ReadonlyMap<string, string>;
   section(): PerUserSection;
+  /** Whether users get databases, and these have a size. */
+  haveSize(): boolean;
   /** Whether a database has the name that the database of this user would have. */
   existsFor(user: string): boolean;
   /**

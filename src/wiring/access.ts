@@ -75,8 +75,8 @@ export function createUserDatabases(
         standard: 'single-leader',
       }),
   });
-  userDatabases.warnOfOpenSignUp();
-  databases.onCommit((name) => name === '_users' && userDatabases.warnOfOpenSignUp());
+  userDatabases.warnOfOpenDoors();
+  databases.onCommit((name) => name === '_users' && userDatabases.warnOfOpenDoors());
   return userDatabases;
 }
 

@@ -2,7 +2,7 @@
 
 import { createConnection, type Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;
@@ -35,6 +35,31 @@ function unfinished(path: string): Unfinished {
 }
 
 const body = JSON.stringify({ a: 'x'.repeat(90_000) });
+
+test('compressed attachments that unpack to much are taken piece by piece, a few at a time', async () => {
+  const { blobs } = app.databases.get('db');
+  const store = blobs.store.bind(blobs);
+  const most = { bytes: 0, contents: 0 };
+  let contents = 0;
+  async function* watched(pieces: AsyncIterable<Uint8Array>) {
+    most.contents = Math.max(most.contents, ++contents);
+    for await (const piece of pieces) {
+      most.bytes = Math.max(most.bytes, piece.length);
+      yield piece;
+    }
+    contents -= 1;
+  }
+  const spy = vi.spyOn(blobs, 'store');
+  spy.mockImplementation((content, ...rest) => store(watched(content as AsyncIterable<Uint8Array>), ...rest));
+  onTestFinished(() => spy.mockRestore());
+  const a = { encoding: 'gzip', data: gzipSync(Buffer.alloc(500_000)).toString('base64') };
+  const reply = await app.request('POST', '/db/_bulk_docs', {
+    docs: Array(40).fill({ _attachments: { a } }),
+  });
+  expect(reply.json.filter((row: { ok?: true }) => row.ok)).toHaveLength(40);
+  expect(most.bytes).toBeLessThanOrEqual(65_536);
+  expect(most.contents).toBeLessThanOrEqual(8);
+});
 
 test('unfinished bodies make room for those that are sent, and are told to come again', async () => {
   const senders = ['a', 'b', 'c', 'd'].map((id) => unfinished(`/db/${id}`));

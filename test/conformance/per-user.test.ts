@@ -230,6 +230,25 @@ describe.each(strategyNames)('a %s database with a size', (strategy) => {
     expect((await own('PUT', 'again', large)).status).toBe(201);
   });
 
+  test.each([
+    { photos: 5, bytes: 300_000 },
+    { photos: 350, bytes: 3_000 },
+  ])('takes what fits of $photos photos, and their room comes back at once', async ({ bytes, photos }) => {
+    const own = await databaseFor(`photos ${photos}`);
+    const album = Object.fromEntries(Array.from({ length: photos }, (_, n) => [`p${n}`, file(bytes).a]));
+    const tooLarge = await own('POST', '_bulk_docs', { docs: [{ _attachments: album }] });
+    expect(tooLarge.body[0].error).toBe('quota_exceeded');
+    for (let round = 0; round < 2; round++) {
+      const docs = Array.from({ length: photos }, () => ({ _attachments: file(bytes) }));
+      const taken = (await own('POST', '_bulk_docs', { docs })).body.filter((row: Reply['body']) => row.ok);
+      expect(taken.length * bytes).toBeGreaterThan(550_000);
+      expect(taken.length * bytes).toBeLessThan(1_000_000);
+      const deletions = taken.map(({ id, rev }: Reply['body']) => ({ _id: id, _rev: rev, _deleted: true }));
+      const deleted = await own('POST', '_bulk_docs', { docs: deletions });
+      expect(deleted.body.filter((row: Reply['body']) => !row.ok)).toEqual([]);
+    }
+  });
+
   test('takes edits of one document that add up to three times the size', async () => {
     const own = await databaseFor('busy');
     let _rev: string | undefined;
@@ -249,6 +268,33 @@ test('long ids count for the size, although no counter of the database has them'
     errors.push((await ask('otto', 1, 'POST', `${databaseOf('otto')}/_bulk_docs`, { docs })).body[0].error);
   }
   expect([errors[0], errors.at(-1)]).toEqual([undefined, 'quota_exceeded']);
+});
+
+test('an account and a `_security` stay small, and a full database does not stop a new password', async () => {
+  const change = async (user: string, members: object) => {
+    const { body } = await ask(user, 1, 'GET', documentOf('otto'));
+    return (await ask(user, 1, 'PUT', documentOf('otto'), { ...body, ...members })).body;
+  };
+  const [long, avatar] = ['x'.repeat(70_000), (data: string) => ({ _attachments: { avatar: { data } } })];
+  const otto = { names: ['otto'] };
+  const secure = async (members: object) =>
+    (
+      await ask('otto', 1, 'PUT', `${databaseOf('otto')}/_security`, {
+        admins: otto,
+        members: otto,
+        ...members,
+      })
+    ).body;
+  const refused = [
+    await change('otto', { long }),
+    await change('otto', avatar('AAAA')),
+    await change('otto', avatar(long)),
+    await secure({ long }),
+  ];
+  for (const { reason } of refused) expect(reason).toContain('userRecordBytesMax');
+  expect(await change('root', { long, ...avatar(long) })).toHaveProperty('ok');
+  expect(await change('otto', { password: 'word' })).toHaveProperty('ok');
+  expect(await secure({})).toHaveProperty('ok');
 });
 
 test('a live editor is told that its text does not fit', async () => {
@@ -284,6 +330,19 @@ test('indexes stop at the size, count for it, and refusals are counted', async (
   const authorization = `Basic ${btoa('root:word')}`;
   const metrics = await (await nodes[1]!.fetch('/metrics', { headers: { authorization } })).text();
   expect(metrics).toMatch(/tercet_limit_refusals_total\{.*bytes_max.*\} [1-9]/);
+});
+
+test('indexes get what the documents leave, and a quarter of the size more', async () => {
+  await add('wim');
+  const own = (method: string, path: string, body?: unknown) =>
+    ask('wim', 1, method, `${databaseOf('wim')}/${path}`, body);
+  const query = async (length: number) => {
+    const map = `function (doc) { emit(1, (doc.text || '').slice(0, ${length})) }`;
+    await own('PUT', `_design/of${length}`, { views: { rows: { map } } });
+    return (await own('GET', `_design/of${length}/_view/rows?limit=0`)).status;
+  };
+  await own('PUT', 'large', { text: randomBytes(495_000).toString('hex') });
+  expect([await query(500_000), await query(200_000)]).toEqual([507, 200]);
 });
 
 test('a name, a setting or an option that cannot work is refused with the reason', async () => {

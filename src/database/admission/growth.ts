@@ -8,6 +8,8 @@
 import { limits } from '../../config.ts';
 import { stem } from '../../document/graph/graph-trimming.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { DocumentEdit, JudgedWrite } from '../model.ts';
 import type { Head } from '../storage/records.ts';
@@ -32,16 +34,32 @@ export function refusalOfAttachments(
   return author?.isAdmin === false && attachments.length > allowed ? tooManyAttachments() : undefined;
 }
 
+/**
+ * Refuses a document as a user has sent it, before its lists are parsed in one step and its contents are stored.
+ * @throws TercetError `forbidden`
+ */
+export function refuseLongLists({ _attachments, _revisions }: Readonly<Record<string, unknown>>): void {
+  const ids = isJsonObject(_revisions) ? _revisions.ids : undefined;
+  if (Array.isArray(ids) && ids.length > limits.documentRevisionsMax) throw tooManyRevisions();
+  if (!isJsonObject(_attachments)) return;
+  // A document that an admin gave more attachments may keep them, so ten stubs count as one content.
+  let tenths = 0;
+  for (const name of namesInOrder(_attachments)) {
+    tenths += Object(_attachments[name]).stub === true ? 1 : 10;
+    if (tenths > 10 * limits.documentAttachmentsMax) throw tooManyAttachments();
+  }
+}
+
 // Both refusals are `forbidden`, because replicators then skip the document and go on with the others.
 
-export function tooManyRevisions(): TercetError {
+function tooManyRevisions(): TercetError {
   const reason =
     `Only a server admin can give a document more than ${limits.documentRevisionsMax} revisions (documentRevisionsMax). ` +
     'Lower _revs_limit, or purge branches.';
   return failure('forbidden', reason, { limit: 'documentRevisionsMax' });
 }
 
-export function tooManyAttachments(): TercetError {
+function tooManyAttachments(): TercetError {
   const reason = `Only a server admin can give a document more than ${limits.documentAttachmentsMax} attachments (documentAttachmentsMax).`;
   return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
 }

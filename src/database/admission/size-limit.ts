@@ -1,24 +1,27 @@
 /**
- * Keeps a database within a size. Every write of a user asks here first, at the node that decides on it.
+ * Keeps a database within a size. Every write and content of a user asks here first, at the node that decides on it.
  *
- *     size = the larger of │ documents, old revisions, attachments and local documents as clients sent them │ + indexes
- *                          │ the database's part of the disk                                                │
+ *     used = the last weighing + bytes stored since + bytes on their way + indexes
  *
- * The first figure is exact at once. The second one is late, but has everything else, such as histories and sides of conflicts.
+ * This sum is never too low. When a write does not fit, the database is compacted and weighed again, which makes the sum exact.
  *
  * 1. Server admins and other nodes are never refused: their writes may have been acknowledged elsewhere.
- * 2. A write counts from the moment at which it is admitted, so writes that arrive together cannot share the same room.
+ * 2. Bytes count before they are stored, so writes that arrive together cannot share the same room.
  * 3. A write that makes a document smaller passes, so that a user can make room.
+ * 4. Contents without a name have to stay for an hour or two (blobs.ts). They count only as far as they exceed the size. So a
+ *    deletion gives its room back at once, and the database with these contents stays within twice the size.
  */
 
+import { contentTypeLengthMax } from '../../document/attachment-input.ts';
+import type { RevisionPath } from '../../document/document.ts';
 import { digestOf, generationOf } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
-import { ArrivingContent, type BlobContent } from '../storage/blobs.ts';
-import type { Counters } from '../writing/turn.ts';
+import { BLOB_RECORD_BYTES, type ContentRoom } from '../storage/blobs.ts';
+import { type Weight, weigh } from '../storage/weight.ts';
 
 export interface SizeRules {
   /** Undefined: the database may have any size. */
@@ -27,9 +30,26 @@ export interface SizeRules {
   indexBytes(database: Database, options: { readonly reclaims: boolean }): Promise<number>;
 }
 
+/** The room that one request takes for its contents. */
+export interface Room extends ContentRoom {
+  /** Sets room aside for a whole document, so that none of its contents is stored in vain. @throws TercetError `quota_exceeded` */
+  reserve(document: Measurable, contentBytes: number): Promise<void>;
+  /** Gives the rest of the reserved room back, because the documents now ask for it themselves. */
+  unreserve(): void;
+  /** Call this when the request is over. */
+  release(): void;
+}
+
+interface Measurable {
+  readonly id: string;
+  readonly body: Uint8Array;
+  readonly attachments: readonly { readonly name: string; readonly contentType?: string }[];
+  readonly path?: RevisionPath | undefined;
+  readonly parents?: readonly string[] | undefined;
+}
+
 interface SizeHost {
   readonly database: Database;
-  readonly counters: () => Counters;
   /** See Writes.settled. */
   readonly settled: (ids: readonly string[]) => Promise<void> | undefined;
   /** Resolves when the compaction is over, or has to wait for a backup. */
@@ -38,30 +58,50 @@ interface SizeHost {
 
 type Write = DocumentEdit | ReplicatedRevision;
 
-/** About what the keys and records of a document take besides its body. */
-const recordBytes = 100;
-const copiesOfId = 3;
+/** The writes of one call that fit, and the end of their claim to the room. */
+interface Admission {
+  readonly fits: readonly boolean[];
+  readonly release: () => void;
+}
+
+/** At most what the keys and records of a document, or of an attachment, take besides the texts in them. */
+const recordBytes = 400;
+const copiesOfId = 4;
 const revisionBytes = 16;
 /** Clients keep checkpoints in local documents, and cannot even read a database without them. So many bytes always fit. */
 const localBytesFree = 262_144;
-const measuredMsMax = 5_000;
+/** The part of the size by which indexes and deletions may exceed it, so that a full database can be queried and emptied. */
+const gracePart = 0.25;
 const upkeepEveryMs = 60_000;
+/** A user who stores little gets a twentieth of the time for reclaiming, and can save up that share for two minutes. */
+const reclaimingPart = 0.05;
+const savedMsMax = 120_000;
+/** A reclaim may have been slow only because the disk stalled. */
+const restMsMax = 300_000;
 const never = Number.NEGATIVE_INFINITY;
 
 export class SizeLimit {
   readonly #context: DatabaseContext;
   readonly #host: SizeHost;
-  #measured = { content: 0, file: 0, atMs: never };
-  #indexBytes = 0;
-  #local = { bytes: 0, atMs: never };
-  /** Bytes of admitted writes that the measurement may lack, and the part of them whose writes are not over. */
-  #admitted = 0;
+  #weight: Weight = { kept: 0, unnamed: 0, local: 0 };
+  #grown = 0;
+  #localGrown = 0;
   #underWay = 0;
-  /** The store measures only its files. Writes reach them late, or when their range is reclaimed. */
-  #sinceReclaim = 0;
-  #measuring: Promise<void> | undefined;
+  #indexBytes = 0;
+  /** Contents that a request or a write is about to name. */
+  readonly #held = new Set<readonly string[]>();
+  /** Leaves that writes on their way make smaller. A second such write would add a side. */
+  readonly #shrinking = new Set<string>();
+  /** Writes that are answered, and not stored yet. */
+  readonly #settling = new Set<Promise<void>>();
+  /** Bytes that went to the disk since the last reclaim. The store keeps even the deleted ones until then. */
+  #written = 0;
+  /** Whether a reclaim may find room that the last one did not find. */
+  #isChanged = true;
+  #firstWeighing: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
   #watching: Promise<void> | undefined;
+  #restsUntilMs = never;
   #reclaimedAtMs = never;
   #watchedAtMs = never;
 
@@ -75,10 +115,9 @@ export class SizeLimit {
     writes: readonly One[],
     write: (fitting: readonly One[]) => Promise<EditOutcome[]>,
   ): Promise<EditOutcome[]> {
-    const fits = await this.#admit(writes);
+    const { fits, release } = await this.#admit(writes);
     const fitting = writes.filter((_, place) => fits[place]);
-    const written = fitting.length === 0 ? Promise.resolve([]) : write(fitting);
-    const outcomes = await this.#untilCounted(fitting, written);
+    const outcomes = await (async () => (fitting.length === 0 ? [] : write(fitting)))().finally(release);
     if (fitting.length === writes.length) return outcomes;
     const error = this.#refusal();
     let next = 0;
@@ -87,39 +126,8 @@ export class SizeLimit {
 
   /** @throws TercetError `quota_exceeded` unless all writes fit */
   async all<Result>(writes: readonly Write[], write: () => Promise<Result>): Promise<Result> {
-    const fits = await this.#admit(writes);
-    const fitting = writes.filter((_, place) => fits[place]);
-    return this.#untilCounted(fitting, fits.includes(false) ? Promise.reject(this.#refusal()) : write());
-  }
-
-  /** @throws TercetError `quota_exceeded` at the first part that does not fit */
-  async content<Result>(
-    content: BlobContent,
-    store: (content: BlobContent) => Promise<Result>,
-  ): Promise<Result> {
-    let taken = 0;
-    const take = async (bytes: number) => {
-      await this.#prepare(bytes);
-      if (!this.#fits(bytes)) throw this.#refusal();
-      this.#take(bytes);
-      taken += bytes;
-    };
-    async function* counted(parts: AsyncIterable<Uint8Array>) {
-      for await (const part of parts) {
-        await take(part.length);
-        yield part;
-      }
-    }
-    try {
-      await take(recordBytes + (content instanceof ArrivingContent ? content.length : 0));
-      return await store(content instanceof ArrivingContent ? content : counted(content));
-    } catch (cause) {
-      // The refused content is on the disk until its request ends, and keeps its room there until the range is reclaimed.
-      this.#sinceReclaim += content instanceof ArrivingContent ? content.length : taken;
-      throw cause;
-    } finally {
-      this.#underWay -= taken;
-    }
+    const { fits, release } = await this.#admit(writes);
+    return (fits.includes(false) ? Promise.reject(this.#refusal()) : write()).finally(release);
   }
 
   /** @param body undefined for a deletion @throws TercetError `quota_exceeded` */
@@ -128,27 +136,71 @@ export class SizeLimit {
     body: Uint8Array | undefined,
     write: () => Promise<Result>,
   ): Promise<Result> {
-    const bytes = localBytes(id, body) - localBytes(id, this.#host.database.readLocal(id)?.body);
-    const isFree = () => bytes <= 0 || this.#local.bytes + bytes <= localBytesFree;
-    await this.#prepare(isFree() ? 0 : bytes);
-    if (!isFree() && !this.#fits(bytes)) throw this.#refusal();
-    const growth = Math.max(bytes, 0);
-    this.#local.bytes += growth;
-    this.#take(growth);
-    const result = await write().finally(() => {
-      this.#underWay -= growth;
+    const before = localBytes(id, this.#host.database.readLocal(id)?.body);
+    const bytes = Math.max(localBytes(id, body) - before, 0);
+    const isFree = () => bytes === 0 || this.#weight.local + this.#localGrown + bytes <= localBytesFree;
+    await this.#weighed();
+    if (isFree()) this.#underWay += bytes;
+    else await this.#take(bytes, isFree);
+    this.#localGrown += bytes;
+    const release = this.#whenSettled([`_local/${id}`], () => {
+      this.#underWay -= bytes;
     });
-    if (body === undefined) this.#local.atMs = never;
-    return result;
+    return write().finally(release);
   }
 
-  /** Call this after commits. A replica that only gets copies refuses nothing, but has to free its room too. */
-  watch(): void {
+  room(): Room {
+    const held: string[] = [];
+    this.#held.add(held);
+    let reserved = 0;
+    const unreserve = () => {
+      this.#underWay -= reserved;
+      reserved = 0;
+    };
+    return {
+      reserve: async (document, contentBytes) => {
+        const bytes = bytesOf(document) + contentBytes + document.attachments.length * BLOB_RECORD_BYTES;
+        await this.#take(bytes);
+        reserved += bytes;
+        if (!this.#held.has(held)) unreserve();
+      },
+      take: async (bytes) => {
+        if (bytes > reserved) await this.#take(bytes);
+        else reserved -= bytes;
+      },
+      hold: (blob) => held.push(blob),
+      end: (bytes, { isKept }) => {
+        this.#underWay -= bytes;
+        if (!isKept) this.#written += bytes;
+      },
+      unreserve,
+      release: () => {
+        unreserve();
+        this.#held.delete(held);
+        this.#isChanged ||= held.length > 0;
+      },
+    };
+  }
+
+  /** The bytes that all indexes may have together. @param options.isAnew an index reads all documents, and can wait for a reclaim */
+  indexBytesMax({ isAnew }: { readonly isAnew: boolean }): Promise<number> {
+    const bytesMax = this.#bytesMax();
+    const grace = Math.floor(bytesMax * gracePart);
+    const left = () => Math.min(Math.max(bytesMax - this.#stored(), 0) + grace, bytesMax);
+    return this.#withRoomFor(isAnew ? grace : 0, left);
+  }
+
+  /** Call this for everything that the database stores. A replica that only gets copies refuses nothing, but has to free its room too. */
+  stored(bytes: number): void {
     const { clock, onBackgroundFailure } = this.#context;
+    this.#grown += bytes;
+    this.#written += bytes;
+    this.#isChanged = true;
     if (clock.monotonic() - this.#watchedAtMs < upkeepEveryMs) return;
     this.#watchedAtMs = clock.monotonic();
-    this.#watching = this.#contentBytes()
-      .then((bytes) => (bytes > this.#bytesMax() ? this.#host.compact() : undefined))
+    const isOver = () => this.#weight.kept + this.#weight.unnamed + this.#grown > this.#bytesMax();
+    this.#watching = this.#weighed()
+      .then(() => (isOver() && this.#mayReclaim() ? this.#reclaim({ reclaims: false }) : undefined))
       .catch((cause: unknown) => onBackgroundFailure('measuring', cause));
   }
 
@@ -157,127 +209,162 @@ export class SizeLimit {
     await this.#watching;
   }
 
-  async #admit(writes: readonly Write[]): Promise<boolean[]> {
-    await this.#prepare(bytesOfAll(writes));
-    const replaced = new Set<string>();
-    const fits: boolean[] = [];
-    for (const write of writes) {
-      const bytes = bytesOf(write);
-      const isAdmitted = this.#fits(bytes) || this.#shrinks(write, replaced);
-      if (isAdmitted) this.#take(bytes);
-      fits.push(isAdmitted);
-      const turn = yieldIfDue(`database:${this.#context.name}`);
-      if (turn !== undefined) await turn;
+  #admit(writes: readonly Write[]): Promise<Admission> {
+    const bytes = writes.reduce((sum, write) => sum + bytesOf(write), 0);
+    return this.#withRoomFor(bytes, () => this.#admitEach(writes));
+  }
+
+  async #admitEach(writes: readonly Write[]): Promise<Admission> {
+    const [fits, held, leaves]: [boolean[], string[], string[]] = [[], [], []];
+    let taken = 0;
+    this.#held.add(held);
+    const ids = writes.map(({ id }) => id);
+    const release = this.#whenSettled(ids, () => {
+      this.#underWay -= taken;
+      this.#held.delete(held);
+      for (const leaf of leaves) this.#shrinking.delete(leaf);
+    });
+    try {
+      for (const write of writes) {
+        const bytes = bytesOf(write);
+        const isAdmitted = this.#fits(bytes) || this.#shrinks(write, leaves);
+        fits.push(isAdmitted);
+        if (isAdmitted) {
+          taken += bytes;
+          this.#underWay += bytes;
+          for (const each of write.attachments) if (each.kind === 'stored') held.push(each.blob.blob);
+        }
+        const turn = yieldIfDue(`database:${this.#context.name}`);
+        if (turn !== undefined) await turn;
+      }
+    } catch (cause) {
+      release();
+      throw cause;
     }
-    return fits;
+    return { fits, release };
   }
 
   /**
    * Old revisions stay for a while, so a body has to lose half of its length: a user cannot repeat that often.
-   * @param replaced leaves that other writes of the request make smaller. A second write would add a side.
+   * @param leaves gets the leaf that the write makes smaller
    */
-  #shrinks(write: Write, replaced: Set<string>): boolean {
+  #shrinks(write: Write, leaves: string[]): boolean {
     const { attachments, body, deleted, id } = write;
     if (attachments.some(({ kind }) => kind !== 'keep')) return false;
+    if (!this.#fits(bytesOf(write) - this.#bytesMax() * gracePart) && this.#bringsHistory(write))
+      return false;
     for (const leaf of this.#host.database.openRevisions(id, 'all')) {
       if (leaf.kind !== 'found' || leaf.document.deleted || !replaces(write, leaf.document)) continue;
       const { document } = leaf;
       const key = `${document.revision} ${id}`;
-      if (replaced.has(key)) return false;
-      replaced.add(key);
       const losesMore = deleted || attachments.length < document.attachments.length;
-      return body.length * (losesMore ? 1 : 2) <= document.body.length;
+      if (this.#shrinking.has(key) || body.length * (losesMore ? 1 : 2) > document.body.length) return false;
+      this.#shrinking.add(key);
+      leaves.push(key);
+      return true;
     }
     return false;
   }
 
-  /** Brings the figures up to date, and frees room if these bytes do not fit. */
-  async #prepare(bytes: number): Promise<void> {
-    const { clock } = this.#context;
-    await this.#measureIndexes({ reclaims: false });
-    if (this.#sinceReclaim > this.#bytesMax()) return this.#reclaim();
-    if (this.#fits(bytes) && clock.monotonic() - this.#measured.atMs < measuredMsMax) return;
-    await this.#measure();
-    if (this.#fits(bytes)) return;
-    const isWorthIt =
-      Math.max(this.#host.counters().supersededBytes, this.#sinceReclaim) >= this.#bytesMax() / 10;
-    if (isWorthIt || clock.monotonic() - this.#reclaimedAtMs >= upkeepEveryMs) return this.#reclaim();
-    await this.#reclaiming;
+  /** Whether a write adds more than its own revision to the graph, which may take far more room than it frees. */
+  #bringsHistory(write: Write): boolean {
+    if (!('path' in write)) return false;
+    const { id, parents = [], path } = write;
+    const ancestors = path.ids.slice(1).map((digest, back) => `${path.start - 1 - back}-${digest}`);
+    return this.#host.database.revisionsDifference(new Map([[id, [...ancestors, ...parents]]])).size > 0;
   }
 
-  #reclaim(): Promise<void> {
-    this.#reclaiming ??= this.#reclaimNow().finally(() => {
+  /** @throws TercetError `quota_exceeded` */
+  #take(bytes: number, isFree = () => false): Promise<void> {
+    return this.#withRoomFor(bytes, () => {
+      if (!this.#fits(bytes) && !isFree()) throw this.#refusal();
+      this.#underWay += bytes;
+    });
+  }
+
+  /**
+   * Brings the figures up to date, and frees room if these bytes do not fit.
+   * @param decide runs right after the last look at the room, before another request can take it
+   */
+  async #withRoomFor<Result>(bytes: number, decide: () => Result | Promise<Result>): Promise<Result> {
+    await this.#weighed();
+    await this.#measureIndexes({ reclaims: false });
+    if (!this.#fits(bytes)) await Promise.all(this.#settling);
+    // A reclaim that is running may have begun before the last deletion, so a second one may follow.
+    for (let round = 0; round < 2; round++) {
+      const isNeeded = !this.#fits(bytes) || this.#written > this.#bytesMax();
+      if (!isNeeded || (this.#reclaiming === undefined && !this.#mayReclaim())) break;
+      await this.#reclaim({ reclaims: true });
+    }
+    return decide();
+  }
+
+  /** A reclaim reads the whole database. A user pays for it with bytes that he has written, or with his share of the time. */
+  #mayReclaim(): boolean {
+    const now = this.#context.clock.monotonic();
+    const mayHelp = this.#isChanged || now - this.#reclaimedAtMs >= upkeepEveryMs;
+    return this.#written >= this.#bytesMax() / (mayHelp ? 10 : 1) || (mayHelp && now >= this.#restsUntilMs);
+  }
+
+  /** @param ofIndexes whether the room of indexes is freed too */
+  #reclaim(ofIndexes: { readonly reclaims: boolean }): Promise<void> {
+    const { clock, range, store } = this.#context;
+    const reclaim = async () => {
+      const begun = clock.monotonic();
+      this.#isChanged = false;
+      this.#written = 0;
+      await this.#host.compact();
+      await store.reclaim(range);
+      if (ofIndexes.reclaims) await this.#measureIndexes(ofIndexes);
+      await this.#weigh();
+      this.#reclaimedAtMs = clock.monotonic();
+      const restMs = Math.min((this.#reclaimedAtMs - begun) / reclaimingPart, restMsMax);
+      this.#restsUntilMs = Math.max(this.#restsUntilMs, begun - savedMsMax) + restMs;
+    };
+    this.#reclaiming ??= reclaim().finally(() => {
       this.#reclaiming = undefined;
     });
     return this.#reclaiming;
-  }
-
-  async #reclaimNow(): Promise<void> {
-    const { clock, range, store } = this.#context;
-    this.#reclaimedAtMs = clock.monotonic();
-    this.#sinceReclaim = 0;
-    await this.#host.compact();
-    await store.reclaim(range);
-    await this.#measureIndexes({ reclaims: true });
-    await this.#measuring;
-    await this.#measure();
   }
 
   async #measureIndexes(options: { readonly reclaims: boolean }): Promise<void> {
     this.#indexBytes = (await this.#context.sizes?.indexBytes(this.#host.database, options)) ?? 0;
   }
 
-  #measure(): Promise<void> {
-    this.#measuring ??= this.#measureNow().finally(() => {
-      this.#measuring = undefined;
+  #weighed(): Promise<void> {
+    this.#firstWeighing ??= this.#weigh().catch((cause: unknown) => {
+      this.#firstWeighing = undefined;
+      throw cause;
     });
-    return this.#measuring;
+    return this.#firstWeighing;
   }
 
-  async #measureNow(): Promise<void> {
-    const { clock, range, store } = this.#context;
-    const over = this.#admitted - this.#underWay;
-    if (clock.monotonic() - this.#local.atMs >= upkeepEveryMs) await this.#countLocal();
-    const content = (await this.#contentBytes()) + this.#local.bytes;
-    const file = await store.approximateBytes(range);
-    this.#measured = { content, file, atMs: clock.monotonic() };
-    this.#admitted -= over;
+  async #weigh(): Promise<void> {
+    const [grown, localGrown] = [this.#grown, this.#underWay === 0 ? this.#localGrown : 0];
+    this.#weight = await weigh(this.#context, new Set([...this.#held].flat()));
+    this.#grown -= grown;
+    this.#localGrown -= localGrown;
   }
 
-  async #contentBytes(): Promise<number> {
-    const { bodyBytes, documents, supersededBytes, tombstones } = this.#host.counters();
-    const attached = await this.#host.database.blobs.totalBytes();
-    return bodyBytes + supersededBytes + attached + (documents + tombstones) * recordBytes;
-  }
-
-  async #countLocal(): Promise<void> {
-    let bytes = 0;
-    for await (const documents of this.#host.database.localDocuments({}))
-      for (const { body, id } of documents) bytes += localBytes(id, body);
-    this.#local = { bytes, atMs: this.#context.clock.monotonic() };
+  /** Invariant 4. */
+  #stored(): number {
+    const { kept, unnamed } = this.#weight;
+    return kept + this.#grown + Math.max(unnamed - this.#bytesMax(), 0);
   }
 
   #fits(bytes: number): boolean {
-    const { content, file } = this.#measured;
-    return Math.max(content + this.#admitted + bytes, file) + this.#indexBytes <= this.#bytesMax();
+    return this.#stored() + this.#underWay + this.#indexBytes + bytes <= this.#bytesMax();
   }
 
-  #take(bytes: number): void {
-    this.#admitted += bytes;
-    this.#underWay += bytes;
-    this.#sinceReclaim += bytes;
-  }
-
-  /** A log acknowledges a write a moment before the counters have it. The client does not wait for that. */
-  #untilCounted<Result>(writes: readonly Write[], written: Promise<Result>): Promise<Result> {
-    const release = () => {
-      this.#underWay -= bytesOfAll(writes);
+  /** A log acknowledges a write a moment before it is stored. The client does not wait for that. */
+  #whenSettled(ids: readonly string[], release: () => void): () => void {
+    return () => {
+      const settling = this.#host.settled(ids);
+      if (settling === undefined) return release();
+      const released = settling.then(release, release);
+      this.#settling.add(released);
+      void released.then(() => this.#settling.delete(released));
     };
-    return written.finally(() => {
-      const settling = this.#host.settled(writes.map(({ id }) => id));
-      if (settling === undefined) release();
-      else void settling.then(release, release);
-    });
   }
 
   #bytesMax(): number {
@@ -285,7 +372,12 @@ export class SizeLimit {
   }
 
   #refusal(): TercetError {
-    const reason = `The database may have ${this.#bytesMax()} bytes with its indexes, and has no room for this write. Delete documents to make room.`;
+    const bytesMax = this.#bytesMax();
+    const advice =
+      this.#weight.unnamed > bytesMax
+        ? 'Many attachments were removed lately, and their room comes back within two hours.'
+        : 'Delete documents to make room.';
+    const reason = `The database may have ${bytesMax} bytes with its indexes, and has no room for this write. ${advice}`;
     return failure('quota_exceeded', reason);
   }
 }
@@ -295,17 +387,18 @@ function replaces(write: Write, { revision }: DocumentRevision): boolean {
   return write.path.ids[write.path.start - generationOf(revision)] === digestOf(revision);
 }
 
-/** Contents of attachments were counted when they were stored. */
-function bytesOf(write: Write): number {
-  const revisions = 'path' in write ? write.path.ids.length : 1;
-  const records = 1 + write.attachments.length;
-  return write.id.length * copiesOfId + write.body.length + records * recordBytes + revisions * revisionBytes;
-}
-
-function bytesOfAll(writes: readonly Write[]): number {
-  return writes.reduce((sum, write) => sum + bytesOf(write), 0);
+/** At most what a write adds, without the contents of its attachments. */
+function bytesOf({ attachments, body, id, parents = [], path }: Measurable): number {
+  let bytes = recordBytes + Buffer.byteLength(id) * copiesOfId + body.length;
+  for (const revision of parents.concat(path?.ids ?? [])) bytes += revisionBytes + revision.length;
+  for (const { contentType, name } of attachments) {
+    // A stub does not name its content type, which is stored again with it.
+    const typeBytes = contentType === undefined ? contentTypeLengthMax : Buffer.byteLength(contentType);
+    bytes += recordBytes + Buffer.byteLength(JSON.stringify(name)) + typeBytes;
+  }
+  return bytes;
 }
 
 function localBytes(id: string, body: Uint8Array | undefined): number {
-  return body === undefined ? 0 : id.length + body.length + recordBytes;
+  return body === undefined ? 0 : Buffer.byteLength(id) + body.length + revisionBytes;
 }

@@ -30,6 +30,8 @@ const UNNAMED_MS = PIN_MS;
 /** The number of chunks of one upload that are being written at the same time. */
 const COMMITS_IN_FLIGHT_MAX = 4;
 const DELETES_PER_BATCH = 1_000;
+/** At most what the record of a content takes, with its key and that of a chunk. */
+export const BLOB_RECORD_BYTES = 200;
 
 interface BlobRecord {
   readonly digest: string;
@@ -40,6 +42,16 @@ interface BlobRecord {
 /** A stream, or a content that {@link Blobs.arriving} has taken already. */
 export type BlobContent = AsyncIterable<Uint8Array> | ArrivingContent;
 
+/** The size of a database, as contents meet it. */
+export interface ContentRoom {
+  /** Counts bytes before they are written. @throws TercetError `quota_exceeded` */
+  take(bytes: number): Promise<void>;
+  /** Lets a content count as named, because a write is about to name it. */
+  hold(blob: string): void;
+  /** Taken bytes have become a content of the database, or were deleted. */
+  end(bytes: number, outcome: { readonly isKept: boolean }): void;
+}
+
 export interface BlobContext {
   readonly store: Store;
   readonly keys: DatabaseKeys;
@@ -47,6 +59,8 @@ export interface BlobContext {
   readonly random: Random;
   /** Whether writes come from a log. Its entries may name contents that have no name here yet. */
   readonly isLogged?: boolean;
+  /** Called with the bytes of each content that has arrived. */
+  readonly onStored?: (bytes: number) => void;
 }
 
 export class Blobs {
@@ -65,6 +79,8 @@ export class Blobs {
   /** Contents that the disk lost, completely or in part. */
   #lost: ReadonlySet<string> = new Set();
   readonly #storing = new Set<Promise<unknown>>();
+  /** Blob → the last upload of it that is writing its record. */
+  readonly #finishing = new Map<string, Promise<unknown>>();
   #isRetired = false;
   /** The cached result of {@link totalBytes}; undefined when it must be counted again. */
   #totalBytes: number | undefined;
@@ -74,31 +90,33 @@ export class Blobs {
     this.#context = context;
   }
 
-  /** @throws TercetError too_large; not_found once the database is deleted */
-  store(content: BlobContent, bytesMax: number): Promise<BlobReference> {
+  /** @throws TercetError too_large, quota_exceeded; not_found once the database is deleted */
+  async store(content: BlobContent, bytesMax: number, room?: ContentRoom): Promise<BlobReference> {
     if (content instanceof ArrivingContent) return content.keep();
-    const stored = this.#store(content, bytesMax);
-    this.#mustEnd(stored);
-    return stored;
+    const arriving = this.arriving(bytesMax, room);
+    try {
+      for await (const bytes of content) await arriving.write(bytes);
+      return await arriving.keep();
+    } finally {
+      await arriving.settle();
+    }
   }
 
-  /** Takes a content before it is known whether it will be used. The caller must then keep or discard it. */
-  arriving(bytesMax: number): ArrivingContent {
+  /** Takes a content before it is known whether it will be used. The caller must settle it in the end. */
+  arriving(bytesMax: number, room?: ContentRoom): ArrivingContent {
     const chunkSet = this.#context.random.hex(8);
     this.#uploads.add(chunkSet);
     const content = new ArrivingContent(new Upload(this.#context, chunkSet, bytesMax), {
+      room,
       mustBeWanted: () => this.#mustBeOpen(),
-      finish: (uploaded) => this.#finish(uploaded),
-      release: () => this.#uploadEnded(chunkSet),
+      finish: (uploaded) => this.#finishInTurn(uploaded),
+      release: () => {
+        this.#uploadEnded(chunkSet);
+        this.#storing.delete(content.settled);
+      },
     });
-    this.#mustEnd(content.settled);
+    this.#storing.add(content.settled);
     return content;
-  }
-
-  #mustEnd(storing: Promise<unknown>): void {
-    this.#storing.add(storing);
-    const done = () => this.#storing.delete(storing);
-    storing.then(done, done);
   }
 
   #mustBeOpen(): void {
@@ -144,24 +162,6 @@ export class Blobs {
     return owners;
   }
 
-  async #store(content: AsyncIterable<Uint8Array>, bytesMax: number): Promise<BlobReference> {
-    const chunkSet = this.#context.random.hex(8);
-    this.#uploads.add(chunkSet);
-    const upload = new Upload(this.#context, chunkSet, bytesMax);
-    try {
-      for await (const bytes of content) {
-        this.#mustBeOpen();
-        await upload.write(bytes);
-      }
-      return await this.#finish(await upload.end());
-    } catch (cause) {
-      await upload.discard();
-      throw cause;
-    } finally {
-      this.#uploadEnded(chunkSet);
-    }
-  }
-
   /** A running sweep may have read the records before this upload's record was visible. */
   #uploadEnded(chunkSet: string): void {
     this.#finishedInSweep?.add(chunkSet);
@@ -203,6 +203,7 @@ export class Blobs {
       await store.commit([...replaced, { kind: 'put', key: keys.blob(blob), value }]);
       this.#restored(blob);
       this.#contentsChanged(isNew ? length : undefined);
+      this.#context.onStored?.(BLOB_RECORD_BYTES + length);
     } finally {
       this.#uploadEnded(chunkSet);
     }
@@ -326,6 +327,16 @@ export class Blobs {
     }
   }
 
+  /** Equal contents take turns. Otherwise each would keep its chunks, and only the last would have a record. */
+  async #finishInTurn(uploaded: Uploaded): Promise<BlobReference> {
+    const finish = () => this.#finish(uploaded);
+    const finishing = this.#finishing.get(uploaded.blob)?.then(finish, finish) ?? finish();
+    this.#finishing.set(uploaded.blob, finishing);
+    return finishing.finally(() => {
+      if (this.#finishing.get(uploaded.blob) === finishing) this.#finishing.delete(uploaded.blob);
+    });
+  }
+
   async #finish({ blob, lastChunk, record }: Uploaded): Promise<BlobReference> {
     const { clock, keys, store } = this.#context;
     const { chunkSet } = record;
@@ -342,6 +353,7 @@ export class Blobs {
       const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
       await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(chunkSet, index)));
     }
+    this.#context.onStored?.(BLOB_RECORD_BYTES + record.length);
     return { blob, digest: record.digest, length: record.length };
   }
 
@@ -384,6 +396,7 @@ interface Uploaded {
 }
 
 interface ArrivalContext {
+  readonly room: ContentRoom | undefined;
   /** @throws TercetError not_found once the database is deleted */
   readonly mustBeWanted: () => void;
   readonly finish: (uploaded: Uploaded) => Promise<BlobReference>;
@@ -399,6 +412,7 @@ export class ArrivingContent {
   #settle: () => void = () => {};
   #uploaded: Uploaded | undefined;
   #kept: Promise<BlobReference> | undefined;
+  #taken = 0;
   length = 0;
 
   constructor(upload: Upload, context: ArrivalContext) {
@@ -409,16 +423,28 @@ export class ArrivingContent {
     });
   }
 
-  /** @throws TercetError too_large, not_found */
+  /** A refused content leaves the disk at once. @throws TercetError too_large, quota_exceeded, not_found */
   async write(bytes: Uint8Array): Promise<void> {
-    this.#context.mustBeWanted();
-    this.length += bytes.length;
-    await this.#upload.write(bytes);
+    try {
+      await this.#context.room?.take(bytes.length);
+      this.#taken += bytes.length;
+      this.#context.mustBeWanted();
+      this.length += bytes.length;
+      await this.#upload.write(bytes);
+    } catch (cause) {
+      await this.#discard();
+      throw cause;
+    }
   }
 
   /** Makes the whole content durable, so that it no longer takes memory. */
   async end(): Promise<void> {
     this.#uploaded = await this.#upload.endDurably();
+  }
+
+  /** The bytes of a content that has ended, and is not kept. */
+  read(): AsyncIterable<Uint8Array> {
+    return this.#upload.read();
   }
 
   /** Adds the content to the database. Further calls return the same reference. */
@@ -428,10 +454,19 @@ export class ArrivingContent {
   }
 
   async #keep(): Promise<BlobReference> {
-    if (this.#uploaded === undefined)
-      throw new Error('invariant broken: a content is kept when it has ended');
-    this.#context.mustBeWanted();
-    return this.#context.finish(this.#uploaded);
+    const { finish, mustBeWanted, room } = this.#context;
+    const uploaded = this.#uploaded ?? (await this.#upload.end());
+    mustBeWanted();
+    room?.hold(uploaded.blob);
+    const reference = await finish(uploaded);
+    room?.end(this.#taken, { isKept: true });
+    return reference;
+  }
+
+  async #discard(): Promise<void> {
+    await this.#upload.discard();
+    this.#context.room?.end(this.#taken, { isKept: false });
+    this.#taken = 0;
   }
 
   /** Must be called at the end. Deletes the chunks unless the content was kept. */
@@ -440,7 +475,7 @@ export class ArrivingContent {
       () => true,
       () => false,
     );
-    if (isKept !== true) await this.#upload.discard();
+    if (isKept !== true) await this.#discard();
     this.#context.release();
     this.#settle();
   }
@@ -491,6 +526,15 @@ class Upload {
     return this.end();
   }
 
+  async *read(): AsyncGenerator<Uint8Array> {
+    const { keys, store } = this.#context;
+    for (let index = 0; index < this.#chunks; index++) {
+      const chunk = store.get(keys.chunk(this.#chunkSet, index));
+      if (chunk === undefined) throw new Error(`chunk ${index} of chunk set ${this.#chunkSet} is missing`);
+      yield chunk;
+    }
+  }
+
   /** Deletes the chunks of an unfinished upload. If the disk refuses even that, a compaction finds them. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.#commits);
@@ -498,6 +542,8 @@ class Upload {
       kind: 'delete',
       key: this.#context.keys.chunk(this.#chunkSet, index),
     }));
+    this.#buffered = [];
+    this.#chunks = 0;
     if (operations.length > 0) await Promise.allSettled([this.#context.store.commit(operations)]);
   }
 
@@ -519,6 +565,11 @@ class Upload {
     this.#chunks += 1;
     return { kind: 'put', key, value };
   }
+}
+
+/** The bytes that a content takes together with its record. */
+export function contentBytes(record: Uint8Array): number {
+  return BLOB_RECORD_BYTES + decode(record).length;
 }
 
 function decode(bytes: Uint8Array): BlobRecord {

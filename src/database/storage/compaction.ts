@@ -15,6 +15,7 @@
 
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import { bodyKeyParts, keyKinds, kindOf, textOf } from '../../store/keys.ts';
+import type { Entry } from '../../store/store.ts';
 import { stretchesIn, tidied } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantined } from '../leaderless/quarantine.ts';
 import type { ReadContext } from '../reading/reads.ts';
@@ -133,18 +134,17 @@ async function forgetStrayIds(context: CompactionContext): Promise<void> {
  */
 async function namedBlobs({ keys, store }: CompactionContext): Promise<ReadonlySet<string>> {
   const named = new Set<string>();
-  const name = ({ attachments }: Pick<BodyRecord, 'attachments'>) => {
-    for (const stub of attachments) named.add(stub.blob);
-  };
   const heads = keys.range(keyKinds.head);
   const both = { from: keys.range(keyKinds.body).from, to: heads.to };
   for await (const entries of store.scan(both)) {
-    for (const { key, value } of entries) {
-      const kind = kindOf(key);
-      if (kind === keyKinds.body) name(decodeBody(value));
-      else if (kind === keyKinds.head) name(decodeHeadBody(value));
-      else if (kind === keyKinds.quarantine) name(decodeQuarantined(key, value));
-    }
+    for (const entry of entries) for (const { blob } of attachmentsIn(entry)) named.add(blob);
   }
   return named;
+}
+
+export function attachmentsIn({ key, value }: Entry): BodyRecord['attachments'] {
+  const kind = kindOf(key);
+  if (kind === keyKinds.body) return decodeBody(value).attachments;
+  if (kind === keyKinds.head) return decodeHeadBody(value).attachments;
+  return kind === keyKinds.quarantine ? decodeQuarantined(key, value).attachments : [];
 }

@@ -17,7 +17,7 @@ import type { ApplySettings } from './apply.ts';
 import { applyEdits, applyPurge, applyTogether } from './apply.ts';
 import type { Turn } from './turn.ts';
 import { costOf, inTurns } from './turn-cost.ts';
-import type { LocalWrite, Writes } from './writes.ts';
+import type { LocalWrite, WriteOptions, Writes } from './writes.ts';
 
 /** The parts of the database that writes within a turn need. */
 export interface InTurnContext {
@@ -58,8 +58,8 @@ export class LocalWrites implements Writes {
     await this.#context.submit((turn) => changeSettingsInTurn(turn, change, this.#context));
   }
 
-  storeBlob(content: BlobContent, bytesMax: number): Promise<BlobReference> {
-    return this.#context.blobs().store(content, bytesMax);
+  storeBlob(content: BlobContent, bytesMax: number, { room }: WriteOptions): Promise<BlobReference> {
+    return this.#context.blobs().store(content, bytesMax, room);
   }
 
   flush(): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
+import type { Room } from '../admission/size-limit.ts';
 import type {
   Author,
   BlobReference,
@@ -23,8 +24,10 @@ import type { Turn } from './turn.ts';
  */
 export interface WriteOptions {
   readonly ack?: AckWish | undefined;
-  /** The author of a content or of a local document, whom the size of the database may limit. Edits name their own. */
+  /** The author of a local document, whom the size of the database may limit. Edits name their own. */
   readonly author?: Author | undefined;
+  /** The room in which the contents of the request count. Undefined: they may have any size. */
+  readonly room?: Room | undefined;
   /**
    * The user who writes, in the form that nodes send to each other. Only edits that have it may be forwarded to the
    * leader.

@@ -59,14 +59,17 @@ export async function push(link: Link, receipts: Receipts): Promise<void> {
   if (open) throw new RequestError(wantsName(open) ? 401 : 503, open.error, open.reason, 'unknown');
 }
 
-/** The oldest changes first. A document that failed was stored again, and so does not hold up the others. */
+/**
+ * The oldest changes first. A document that failed was stored again, and so does not hold up the others.
+ * Deletions always go along, because they make room in a full database.
+ */
 function someUnsent(entries: readonly Entry[]): Entry[] {
   let length = 0;
   const fits = (entry: Entry) => {
     const hasRoom = length < lengthMax;
     length += lengthOf(entry);
     for (const stub of entry.versions[0]?.attachments ?? []) if (stub.revpos === 0) length += stub.length;
-    return hasRoom;
+    return hasRoom || !entry.sides;
   };
   return entries
     .filter(isUnsent)

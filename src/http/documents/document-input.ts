@@ -1,7 +1,7 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
 import { limits } from '../../config.ts';
-import { tooManyAttachments, tooManyRevisions } from '../../database/admission/growth.ts';
+import { refuseLongLists } from '../../database/admission/growth.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   AttachmentEdit,
@@ -13,16 +13,15 @@ import type {
 import type { BlobContent } from '../../database/storage/blobs.ts';
 import { type AttachmentInput, type ParsedDocument, parseDocument } from '../../document/document.ts';
 import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
-import { namesInOrder } from '../../document/json/json-reader.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
-import { inflated } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { inflate } from '../exchange/body.ts';
+import { unpacked, unpackingBytes } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import { requireSmallRecord, roomOf } from '../exchange/user-room.ts';
 import { asObject } from '../input/json-guard.ts';
 import { flagUnlessFalse } from '../input/query.ts';
 import { documentHooks, requireDocumentWrite } from '../request/gate.ts';
@@ -37,8 +36,6 @@ export interface IncomingDocument {
 
 /** Contents that came as parts of a multipart body, by attachment name. */
 export type FollowingContents = ReadonlyMap<string, BlobReference>;
-
-const noContents: FollowingContents = new Map();
 
 /** Most bytes of one request's attachments that are stored at the same time. */
 export const storedTogetherBytes = 8_000_000;
@@ -78,6 +75,9 @@ export async function admit(
   const { id, parsed } = incoming;
   // A hook may look at the previous version of the document.
   await database.readable(id);
+  const current = database.read(id);
+  const before = current.kind === 'found' ? current.document.body.length : 0;
+  requireSmallRecord(exchange, database, { before, bytes: parsed.body.length });
   const edit: JsonObject = {
     ...asObject(value),
     _id: id,
@@ -145,15 +145,37 @@ export function mayBeKnownElsewhere(database: Database, id: string, base: Revisi
   return database.revisionsDifference(new Map([[id, [base]]])).size > 0;
 }
 
-/** Stores inline contents, so that an edit only names blobs. @throws TercetError `too_large`, `bad_request` */
+/** Refuses a document that does not fit as a whole, before any of its contents is kept. @throws TercetError `quota_exceeded`, ... */
+export function reserveRoom(
+  exchange: Exchange,
+  database: Database,
+  { id, parsed }: IncomingDocument,
+): Promise<void> | undefined {
+  if (parsed.attachments.every(({ kind }) => kind === 'stub')) return undefined;
+  let bytes = 0;
+  for (const input of parsed.attachments) {
+    if (input.kind === 'follows') bytes += input.length ?? 0;
+    // A large content was counted while it arrived.
+    else if (input.kind === 'inline' && exchange.contents?.marked(input.data) === undefined)
+      bytes += Buffer.byteLength(input.data, 'base64');
+  }
+  return roomOf(exchange, database)?.reserve({ ...parsed, id }, bytes);
+}
+
+/**
+ * Stores inline contents, so that an edit only names blobs.
+ * @param contents of a multipart body, whose reader has reserved the room
+ * @throws TercetError `too_large`, `bad_request`, `quota_exceeded`
+ */
 export async function storeAttachments(
   exchange: Exchange,
   database: Database,
-  inputs: readonly AttachmentInput[],
-  contents: FollowingContents = noContents,
+  incoming: IncomingDocument,
+  contents?: FollowingContents,
 ): Promise<readonly AttachmentEdit[]> {
-  const contentCount = inputs.reduce((count, { kind }) => count + (kind === 'stub' ? 0 : 1), 0);
-  if (!exchange.principal.isAdmin && contentCount > limits.documentAttachmentsMax) throw tooManyAttachments();
+  const inputs = incoming.parsed.attachments;
+  const reserving = contents === undefined ? reserveRoom(exchange, database, incoming) : undefined;
+  if (reserving !== undefined) await reserving;
   const edits: AttachmentEdit[] = new Array(inputs.length);
   const storing = new SideBySide(storedTogetherBytes);
   try {
@@ -172,14 +194,15 @@ export async function storeAttachments(
 
 /** Bytes that an inline attachment needs while it is stored. */
 export function inlineBytes({ contents }: Exchange, input: AttachmentInput): number {
-  return input.kind === 'inline' ? (contents?.lengthOf(input.data) ?? input.data.length) : 0;
+  if (input.kind !== 'inline') return 0;
+  return input.encoding === 'gzip' ? unpackingBytes : (contents?.lengthOf(input.data) ?? input.data.length);
 }
 
 async function storeAttachment(
   exchange: Exchange,
   database: Database,
   input: AttachmentInput,
-  contents: FollowingContents,
+  contents: FollowingContents | undefined,
 ): Promise<AttachmentEdit> {
   const { name } = input;
   const revpos = input.revpos === undefined ? {} : { revpos: input.revpos };
@@ -191,7 +214,7 @@ async function storeAttachment(
     const blob = await storeInline(exchange, database, input.data, input.encoding);
     return { kind: 'stored', name, contentType, blob, ...revpos };
   }
-  const blob = contents.get(name);
+  const blob = contents?.get(name);
   if (blob === undefined)
     throw failure('bad_request', `The content of attachment ${JSON.stringify(name)} does not follow.`);
   return { kind: 'stored', name, contentType, blob, ...revpos };
@@ -203,27 +226,20 @@ async function storeInline(
   base64: string,
   encoding: 'gzip' | undefined,
 ): Promise<BlobReference> {
-  const { attachmentBytesMax } = exchange.services.http.limits;
   const arrived = exchange.contents?.marked(base64);
-  if (arrived !== undefined) {
-    const blob = await storeSent(exchange, database, arrived);
-    if (encoding !== 'gzip') return blob;
-    const content = inflated(database.readBlob(blob.blob));
-    return storeSent(exchange, database, content);
-  }
-  const bytes = Buffer.from(base64, 'base64');
-  const content = encoding === 'gzip' ? await inflate(bytes, attachmentBytesMax) : bytes;
-  return storeSent(exchange, database, once(content));
+  const bytes = arrived?.read() ?? once(Buffer.from(base64, 'base64'));
+  return storeSent(exchange, database, encoding === 'gzip' ? unpacked(exchange, bytes) : (arrived ?? bytes));
 }
 
 /** Stores the content of an attachment. @throws TercetError `too_large`, `quota_exceeded` */
 export function storeSent(
-  { principal, services, writeOptions }: Exchange,
+  exchange: Exchange,
   database: Database,
   content: BlobContent,
 ): Promise<BlobReference> {
-  const { attachmentBytesMax } = services.http.limits;
-  return database.storeBlob(content, attachmentBytesMax, { ...writeOptions, author: principal });
+  const room = roomOf(exchange, database);
+  const { services, writeOptions } = exchange;
+  return database.storeBlob(content, services.http.limits.attachmentBytesMax, { ...writeOptions, room });
 }
 
 async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
@@ -326,13 +342,4 @@ export function revisionParameter(text: string): Revision {
   const revision = parseRevision(text);
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
-}
-
-/** The database would refuse such a document too, but only after each ancestor and attachment was looked at in one step. */
-function refuseLongLists({ _attachments, _revisions }: JsonObject): void {
-  const ids = isJsonObject(_revisions) ? _revisions.ids : undefined;
-  if (Array.isArray(ids) && ids.length > limits.documentRevisionsMax) throw tooManyRevisions();
-  // A document that an admin gave more attachments may keep them, so stubs have room beyond the limit.
-  if (isJsonObject(_attachments) && namesInOrder(_attachments).length > 10 * limits.documentAttachmentsMax)
-    throw tooManyAttachments();
 }

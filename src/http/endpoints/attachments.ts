@@ -7,7 +7,7 @@ import { checkAttachmentName, checkContentType, isContentType } from '../../docu
 import { type AttachmentStub, checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors.ts';
-import { inflated, MeasuredContent } from '../../runtime/gzip-content.ts';
+import { MeasuredContent } from '../../runtime/gzip-content.ts';
 import { contentOf, requireReader } from '../documents/document-answer.ts';
 import {
   admit,
@@ -18,7 +18,7 @@ import {
   writtenRevision,
 } from '../documents/document-input.ts';
 import { baseReadable, writeEdits } from '../documents/repeated-writes.ts';
-import { isGzip, streamSentBody } from '../exchange/body.ts';
+import { isGzip, streamSentBody, unpacked } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendError, sendJson, sendNotModified, writeHead } from '../exchange/respond.ts';
 import { StreamedAnswer } from '../exchange/streamed-answer.ts';
@@ -137,7 +137,7 @@ async function storeContent(exchange: Exchange, database: Database): Promise<Blo
   const isCompressed = isGzip(exchange);
   const sent = streamSentBody(exchange, attachmentBytesMax);
   const compressed = isCompressed ? new MeasuredContent(sent) : undefined;
-  const content = compressed === undefined ? sent : inflated(compressed);
+  const content = compressed === undefined ? sent : unpacked(exchange, compressed);
   const blob = await storeSent(exchange, database, content);
   const md5 = exchange.header('content-md5');
   if (md5 === undefined || [blob.digest, compressed?.digest()].includes(`md5-${md5}`)) return blob;

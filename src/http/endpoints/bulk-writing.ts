@@ -164,9 +164,16 @@ function parseRow(exchange: Exchange, { value, madeBody }: Arrived, place: numbe
 }
 
 function parseEdit(exchange: Exchange, arrived: Arrived, place: number): Row {
-  const row = parseRow(exchange, arrived, place);
-  if (row.kind === 'document') refuseHalfCharacters(row.incoming);
-  return row;
+  try {
+    const row = parseRow(exchange, arrived, place);
+    if (row.kind === 'document') refuseHalfCharacters(row.incoming);
+    return row;
+  } catch (error) {
+    // A document beyond a limit for users is well formed, and fails alone.
+    if (!(error instanceof TercetError) || error.code !== 'forbidden') throw error;
+    const id = member(asObject(arrived.value), '_id');
+    return { kind: 'settled', result: { kind: 'failed', id: typeof id === 'string' ? id : '', error } };
+  }
 }
 
 /** A replicated document that breaks a rule fails alone: its sender cannot mend it, and the others must not wait for it. */
@@ -214,7 +221,7 @@ async function prepare(
       await requireDesign(exchange, incoming);
       await refuseHopeless(exchange, database, incoming, incoming.parsed.revision);
     }
-    const attachments = await storeAttachments(exchange, database, incoming.parsed.attachments);
+    const attachments = await storeAttachments(exchange, database, incoming);
     return { kind: 'ready', incoming, attachments };
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.

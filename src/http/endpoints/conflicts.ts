@@ -180,7 +180,7 @@ async function mergedContent(
 ): Promise<Content> {
   const value = { ...merged, _id: id };
   const incoming = await admitted(exchange, database, { id, parsed: parseIncoming(exchange, value) }, value);
-  return { incoming, attachments: await storeAttachments(exchange, database, incoming.parsed.attachments) };
+  return { incoming, attachments: await storeAttachments(exchange, database, incoming) };
 }
 
 /** @throws TercetError `not_found` if the body was compacted away */

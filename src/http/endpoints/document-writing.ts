@@ -155,8 +155,8 @@ async function write(
   contents?: FollowingContents,
 ): Promise<void> {
   const { id, parsed } = incoming;
-  const inputs = parsed.attachments;
-  const attachments = inputs.length === 0 ? [] : await storeAttachments(exchange, database, inputs, contents);
+  const attachments =
+    parsed.attachments.length === 0 ? [] : await storeAttachments(exchange, database, incoming, contents);
   if (!isReplicated) {
     const edit = documentEdit(exchange, incoming, base, attachments);
     const [outcome] = await writeEdits(exchange, database, [edit]);

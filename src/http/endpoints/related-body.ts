@@ -10,17 +10,27 @@ import type { Database } from '../../database/database.ts';
 import type { BlobReference } from '../../database/model.ts';
 import type { AttachmentInput } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
-import { inflated, MeasuredContent } from '../../runtime/gzip-content.ts';
+import { MeasuredContent } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';
 import {
   type FollowingContents,
   type IncomingDocument,
   isReplication,
+  reserveRoom,
   storedTogetherBytes,
   storeSent,
 } from '../documents/document-input.ts';
-import { documentsDepthMax, gather, Pieces, parseBody, streamBody, tooLarge } from '../exchange/body.ts';
+import {
+  documentsDepthMax,
+  gather,
+  Pieces,
+  parseBody,
+  streamBody,
+  tooLarge,
+  unpacked,
+  unpackingBytes,
+} from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { asObject } from '../input/json-guard.ts';
 import { boundaryOf, type Part, readMultipart } from '../input/multipart-reader.ts';
@@ -57,6 +67,7 @@ export async function readRelated<Admitted extends { readonly incoming: Incoming
     for await (const part of readMultipart(keptOpen(body), boundary)) {
       if (admitted === undefined) {
         admitted = await admit(await readDocumentPart(exchange, part));
+        await reserveRoom(exchange, database, admitted.incoming);
         waiting = admitted.incoming.parsed.attachments.filter((input) => input.kind === 'follows');
         continue;
       }
@@ -67,7 +78,7 @@ export async function readRelated<Admitted extends { readonly incoming: Incoming
         contents.set(input.name, await storePart(exchange, database, { part: { ...part, content }, input }));
       };
       const { bytes, content, isWhole } = await readAhead(part.content);
-      if (isWhole) await storing.begin(bytes, () => store(content));
+      if (isWhole) await storing.begin(isGzip(part, input) ? unpackingBytes : bytes, () => store(content));
       else await store(content);
     }
     await storing.allDone();
@@ -164,14 +175,17 @@ function decodedName(name: string): string {
   }
 }
 
+function isGzip({ headers }: Part, { encoding }: Following): boolean {
+  return encoding === 'gzip' || headers.get('content-encoding') === 'gzip';
+}
+
 async function storePart(
   exchange: Exchange,
   database: Database,
   { part, input }: { readonly part: Part; readonly input: Following },
 ): Promise<BlobReference> {
-  const isGzip = input.encoding === 'gzip' || part.headers.get('content-encoding') === 'gzip';
-  const compressed = isGzip ? new MeasuredContent(part.content) : undefined;
-  const content = compressed === undefined ? part.content : inflated(compressed);
+  const compressed = isGzip(part, input) ? new MeasuredContent(part.content) : undefined;
+  const content = compressed === undefined ? part.content : unpacked(exchange, compressed);
   const blob = await storeSent(exchange, database, content);
   const name = JSON.stringify(input.name);
   // For content that a client compressed, CouchDB knows only the length of the compressed bytes.

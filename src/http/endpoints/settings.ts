@@ -13,6 +13,7 @@ import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/bo
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
 import { startStream } from '../exchange/streamed-answer.ts';
+import { requireSmallRecord } from '../exchange/user-room.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { goToLeader } from '../request/at-leader.ts';
 import { instanceStartTime } from '../request/database-instance.ts';
@@ -23,7 +24,10 @@ export function showSecurity(exchange: Exchange, database: Database): void {
 }
 
 export async function setSecurity(exchange: Exchange, database: Database): Promise<void> {
-  await database.setSecurity(parseSecurity(await readJsonObject(exchange)));
+  const security = parseSecurity(await readJsonObject(exchange));
+  const bytesOf = (object: SecurityObject) => Buffer.byteLength(JSON.stringify(object));
+  requireSmallRecord(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
+  await database.setSecurity(security);
   sendJson(exchange, 200, { ok: true });
 }
 

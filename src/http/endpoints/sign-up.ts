@@ -4,6 +4,7 @@
  */
 
 import { userIdPrefix } from '../../access/user-documents.ts';
+import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors.ts';
 import {
@@ -17,12 +18,12 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { sendWritten } from './document-writing.ts';
 
-const signUpBytesMax = 65_536;
-
 export async function signUp(exchange: Exchange, users: Database): Promise<void> {
   const { access, http } = exchange.services;
   requireJsonType(exchange);
-  const sent = asObject(parseJson(await readBody(exchange, signUpBytesMax), http.limits.jsonDepthMax));
+  const sent = asObject(
+    parseJson(await readBody(exchange, limits.userRecordBytesMax), http.limits.jsonDepthMax),
+  );
   const id = exchange.segments[1] ?? member(sent, '_id');
   if (typeof id !== 'string' || !id.startsWith(userIdPrefix))
     throw failure('forbidden', 'Doc ID must be of the form org.couchdb.user:name');

@@ -61,7 +61,7 @@ async function transactionOf(exchange: Exchange, database: Database, body: JsonO
   const reads = parseReads(member(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
   for (const incoming of await admitAll(exchange, database, member(body, 'docs') ?? [])) {
-    const attachments = await storeAttachments(exchange, database, incoming.parsed.attachments);
+    const attachments = await storeAttachments(exchange, database, incoming);
     edits.push(documentEdit(exchange, incoming, incoming.parsed.revision, attachments));
   }
   return idempotencyKeyOf(exchange) === undefined ? { reads, edits } : withCommonKey({ reads, edits });

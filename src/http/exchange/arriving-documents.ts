@@ -11,7 +11,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { ArrivingContent } from '../../database/storage/blobs.ts';
-import { TercetError } from '../../errors.ts';
+import { type ErrorCode, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { Base64Reader } from '../input/base64-reader.ts';
@@ -28,6 +28,7 @@ import {
   tooLarge,
 } from './body.ts';
 import type { Exchange } from './exchange.ts';
+import { roomOf } from './user-room.ts';
 
 /** Smaller contents stay in the text, as do all contents of a body that is no larger than this. */
 const textualBytesMax = 65_536;
@@ -35,6 +36,7 @@ const textualBytesMax = 65_536;
 const endingBytesMax = 8_000_000;
 /** Most bytes that one of them holds: a few chunks. */
 const endingBytes = 1_000_000;
+const refusalsOfOne: readonly ErrorCode[] = ['too_large', 'quota_exceeded'];
 const attachmentsName = Buffer.from('"_attachments"');
 /** Not valid base64, so the ordinary reader refuses the attachment and names it. */
 const brokenMark = Buffer.from('!');
@@ -179,7 +181,8 @@ export class LargeContents {
   }
 
   #begin(): Current {
-    const content = this.#database.blobs.arriving(this.#exchange.services.http.limits.attachmentBytesMax);
+    const { attachmentBytesMax } = this.#exchange.services.http.limits;
+    const content = this.#database.blobs.arriving(attachmentBytesMax, roomOf(this.#exchange, this.#database));
     this.#contents.push(content);
     return { content, reader: new Base64Reader(), isBroken: false };
   }
@@ -194,7 +197,7 @@ export class LargeContents {
     try {
       await current.content.write(decoded);
     } catch (cause) {
-      if (!(cause instanceof TercetError) || cause.code !== 'too_large') throw cause;
+      if (!(cause instanceof TercetError) || !refusalsOfOne.includes(cause.code)) throw cause;
       current.refusal = cause;
     }
   }

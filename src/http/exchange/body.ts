@@ -8,7 +8,6 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { gunzip } from 'node:zlib';
 import { limits } from '../../config.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
@@ -32,6 +31,8 @@ const queueBytesMax = 262_144;
 /** The memory of a piece beside its bytes. A sender may cut his body into single bytes. */
 const pieceBytes = 128;
 
+/** What a compressed content holds while it is stored, however short it is: the decoder, and a few chunks for the disk. */
+export const unpackingBytes = 1_000_000;
 /** The memory of a larger body stays counted until the request is answered, because its documents need as much again. */
 const passingBytesMax = 1_048_576;
 /** A shorter text is parsed at once. It cannot become much more than the buffers of its connection. */
@@ -312,15 +313,34 @@ export function createBodyWatch({ requestTimeMsMax }: HttpLimits): BodyWatch & {
   };
 }
 
-/** Decompresses a whole buffer, at most `bytesMax` bytes of it. @throws TercetError `too_large`, `bad_request` */
-export function inflate(bytes: Uint8Array, bytesMax: number): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    gunzip(bytes, { maxOutputLength: bytesMax }, (error, result) => {
-      if (error === null) resolve(result);
-      else if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') reject(failure('too_large'));
-      else reject(failure('bad_request', 'The gzip content is damaged.'));
-    });
-  });
+/**
+ * Decompresses the content of an attachment piece by piece, and counts the memory for that.
+ * @throws TercetError `bad_request`, `service_unavailable`
+ */
+export async function* unpacked(
+  exchange: Exchange,
+  content: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const { bodies, bodyMemory } = exchange.shared;
+  const share = bodyMemory.share(
+    (error) => bodies.breakOff(exchange.request, error),
+    limitedTenant(exchange),
+  );
+  // The contents of one request have to fit, however low the operator has set the limit.
+  const bytes = Math.min(unpackingBytes, Math.floor(bodyMemory.tenantBytesMax / 16));
+  const hold = () => {
+    share.holds(bytes);
+    bodies.mustBeWhole(exchange.request);
+  };
+  try {
+    hold();
+    for await (const piece of inflated(content)) {
+      hold();
+      yield piece;
+    }
+  } finally {
+    share.release();
+  }
 }
 
 export function isGzip(exchange: Exchange): boolean {

@@ -1,0 +1,149 @@
+/** The law of a database's size, tried with random writes against a model that knows only what the user has. */
+
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { TercetError } from '../../errors.ts';
+import { databaseRange } from '../../store/keys.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
+import { arrival, collect, edit, openTestDatabases, revisionOf } from '../test-database.ts';
+
+const size = 200_000;
+const hourMs = 3_600_000;
+/** The model lets the records of a document or attachment take so much, and those of the database ten times as much. */
+const recordBytes = 1_000;
+const author: Author = { name: 'anna', roles: [], isAdmin: false };
+
+async function openSized() {
+  const time = { ms: 0 };
+  const store = createMemoryStore();
+  const clock = { now: () => time.ms, monotonic: () => time.ms, after: () => () => {} };
+  const databases = await openTestDatabases(store, clock);
+  databases.limitSizes({ bytesMax: () => size, indexBytes: async () => 0 });
+  const database = await databases.create('home');
+  const storedBytes = async () => {
+    const entries = await collect(store.scan(databaseRange(databases.numberOf('home'))));
+    return entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  };
+  return { database, storedBytes, time };
+}
+
+async function* pieces(content: Buffer): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < content.length; at += 16_384) yield content.subarray(at, at + 16_384);
+}
+
+const errorOf = (outcome?: EditOutcome) => (outcome?.kind === 'failed' ? outcome.error.code : undefined);
+const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0);
+
+const upload = fc.record({
+  text: fc.nat(30_000),
+  idLength: fc.constantFrom(5, 5_000),
+  nameLength: fc.constantFrom(5, 1_000),
+  files: fc.oneof(fc.array(fc.nat(90_000), { maxLength: 3 }), fc.array(fc.nat(9), { maxLength: 60 })),
+  /** An abandoned request has stored its contents, and then fails for another reason. */
+  isAbandoned: fc.constantFrom(false, false, false, true),
+});
+type Upload = typeof upload extends fc.Arbitrary<infer Value> ? Value : never;
+
+const step = fc.oneof(
+  { weight: 6, arbitrary: fc.record({ together: fc.array(upload, { minLength: 1, maxLength: 3 }) }) },
+  { weight: 4, arbitrary: fc.record({ deletes: fc.nat() }) },
+  { weight: 1, arbitrary: fc.constant({ waitsMs: 2 * hourMs }) },
+);
+
+/** What a document has at least in the store, and at most. */
+function boundsOf({ files, idLength, nameLength, text }: Upload) {
+  const least = text + idLength + sum(files) + files.length * nameLength;
+  return { least, most: least + 3 * idLength + (1 + files.length) * recordBytes };
+}
+
+test('what a user stores is counted before it is stored, and what is refused or deleted gives its room back', async () => {
+  const seen = { taken: 0, refused: 0, owed: 0 };
+  const law = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 30 }), async (steps) => {
+    const { database, storedBytes, time } = await openSized();
+    const live: { id: string; revision: string; sent: Upload; contents: Map<string, Buffer> }[] = [];
+    let [count, tombstoneBytes, removedLately] = [0, 0, 0];
+
+    async function send(sent: Upload): Promise<boolean> {
+      const id = `${count++}`.padEnd(sent.idLength, '-');
+      const room = database.room()!;
+      const [attachments, contents] = [[] as AttachmentEdit[], new Map<string, Buffer>()];
+      let isWritten = false;
+      try {
+        for (const [place, length] of sent.files.entries()) {
+          const content = Buffer.alloc(length, `${count++} `);
+          const blob = await database.storeBlob(pieces(content), size, { room });
+          const name = `${place}`.padEnd(sent.nameLength, '-');
+          attachments.push({ kind: 'stored', name, contentType: 'a/b', blob });
+          contents.set(blob.blob, content);
+        }
+        if (sent.isAbandoned) return true;
+        const write = { ...edit(id, { text: 'x'.repeat(sent.text) }), attachments, author };
+        const [outcome] = await database.edit([write], { room });
+        if (errorOf(outcome) === 'quota_exceeded') return false;
+        live.push({ id, revision: revisionOf(outcome), sent, contents });
+        isWritten = true;
+        return true;
+      } catch (error) {
+        if (error instanceof TercetError && error.code === 'quota_exceeded') return false;
+        throw error;
+      } finally {
+        room.release();
+        if (!isWritten)
+          removedLately += sum([...contents.values()].map(({ length }) => length + recordBytes));
+      }
+    }
+
+    for (const each of steps) {
+      if ('waitsMs' in each) {
+        // A write that cannot fit waits for a running reclaim, which must not seem to take hours.
+        await database.edit([{ ...edit('huge', { text: 'x'.repeat(size) }), author }]);
+        time.ms += each.waitsMs;
+        removedLately = 0;
+      } else if ('deletes' in each) {
+        const [gone] = live.splice(each.deletes % (live.length || 1), 1);
+        if (gone === undefined) continue;
+        revisionOf((await database.edit([{ ...edit(gone.id, {}, gone.revision, true), author }]))[0]);
+        tombstoneBytes += 3 * gone.id.length + recordBytes;
+        removedLately += sum(gone.sent.files) + gone.sent.files.length * recordBytes;
+      } else {
+        const wanted = sum(
+          [...live.map(({ sent }) => sent), ...each.together].map((sent) => boundsOf(sent).most),
+        );
+        // Writes that arrive together may count twice for a moment.
+        const again = each.together.length > 1 ? sum(each.together.map((sent) => boundsOf(sent).most)) : 0;
+        const isOwed = wanted + again + tombstoneBytes + 10 * recordBytes <= size && removedLately <= size;
+        const areTaken = await Promise.all(each.together.map(send));
+        if (isOwed) expect(areTaken).not.toContain(false);
+        seen[isOwed ? 'owed' : areTaken.includes(false) ? 'refused' : 'taken'] += 1;
+      }
+      expect(sum(live.map(({ sent }) => boundsOf(sent).least))).toBeLessThanOrEqual(size);
+      expect(await storedBytes()).toBeLessThanOrEqual(2 * size + tombstoneBytes + recordBytes);
+    }
+    for (const [blob, content] of live.flatMap(({ contents }) => [...contents])) {
+      const parts: Uint8Array[] = [];
+      for await (const part of database.readBlob(blob)) parts.push(part);
+      expect(Buffer.concat(parts).equals(content)).toBe(true);
+    }
+    await database.retire();
+  });
+  await fc.assert(law, { numRuns: 50, endOnFailure: true });
+  expect(Math.min(seen.owed, seen.refused)).toBeGreaterThan(0);
+});
+
+test('equal contents that arrive together are stored once', async () => {
+  const { database, storedBytes } = await openSized();
+  await Promise.all([1, 2, 3, 4].map(() => database.storeBlob(pieces(Buffer.alloc(40_000)), size)));
+  expect(await storedBytes()).toBeLessThan(41_000);
+});
+
+test('a deletion passes in a database far above its size, unless it brings a history or a second side', async () => {
+  const { database } = await openSized();
+  await database.insert([arrival('a', 1, ['a'], { text: 'x'.repeat(2 * size) })]);
+  const deleting = async (...digests: string[]) => {
+    const deletion = arrival('a', digests.length + 1, [...digests, 'a'], {}, true);
+    return errorOf((await database.insert([{ ...deletion, author }]))[0]);
+  };
+  expect(await deleting('d', 'c', 'b')).toBe('quota_exceeded');
+  expect(await Promise.all([deleting('b'), deleting('c')])).toEqual([undefined, 'quota_exceeded']);
+});
