@@ -235,8 +235,8 @@ export class Database {
     if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
     if (edits.length !== 1 || this.hasValidation) return this.#editJudged(edits, options);
     // Nearly every single edit needs neither a function nor a thread, and its turn tells if it does.
-    return this.#withinSize(edits, (fitting) => this.#writes.edit(fitting, options)).then((outcomes) =>
-      isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes,
+    return this.#withinSize(edits, options, (fitting) => this.#writes.edit(fitting, options)).then(
+      (outcomes) => (isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes),
     );
   }
 
