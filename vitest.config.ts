@@ -9,14 +9,14 @@ export default defineConfig(({ mode }) => {
   const switches = Object.entries(longVariants).map(([name, [value]]) => [name, process.env[name] ?? value]);
 
   // Files of different projects never share a worker.
-  const project = (tier: Tier) => ({
+  const project = (tier: Tier, ...setupFiles: string[]) => ({
     test: {
       name: tier,
       include: files.filter((path) => tierOf(path) === tier && (!isLong || hasLongVariant(path))),
       env: isLong ? Object.fromEntries(switches) : {},
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
-      setupFiles: ['test/compiled-threads.ts'],
+      setupFiles: ['test/compiled-threads.ts', ...setupFiles],
       restoreMocks: true,
       unstubEnvs: true,
       unstubGlobals: true,
@@ -29,7 +29,7 @@ export default defineConfig(({ mode }) => {
 
   return {
     test: {
-      projects: [project('daily'), project('rest')],
+      projects: [project('daily', 'test/clean-worker.ts'), project('rest')],
       // Two cores: tests with processes wait for half of their time, so a third worker fills the gaps. Long variants fill
       // the machine alone.
       maxWorkers: isLong ? 1 : 3,
