@@ -5,8 +5,7 @@
  *     typing on n1        ── edit ──►                n2, n3
  *
  * Every frame is a request with an answer, so the sender learns when one was lost. It then joins again, and both nodes send what
- * the other one lacks. A node without the page says so and is left alone until it joins by itself. Nodes of earlier releases
- * do not know the requests and refuse them, which means the same.
+ * the other one lacks. A node without the page says so and is left alone until it joins by itself.
  */
 
 import { createDecoder, hasContent, readVarString, readVarUint, readVarUint8Array } from 'lib0/decoding';
@@ -254,8 +253,7 @@ export class OtherNodes {
       this.#became(node, 'closed');
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      // A node of an earlier release refuses the first question. A busy one refuses later frames, too.
-      this.#became(node, error.kind === 'refused' && node.state === 'asked' ? 'closed' : 'lost');
+      this.#became(node, 'lost');
     } finally {
       node.framesOut -= 1;
       this.#sendWaiting(node);

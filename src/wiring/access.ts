@@ -28,6 +28,7 @@ interface AccessContext {
   readonly identity: NodeIdentity;
   readonly log: Log;
   readonly peerSecret: string | undefined;
+  readonly tooOldPeers: ReadonlyMap<string, string>;
   readonly stage: NodeStage;
   readonly written: WrittenSettings;
   readonly userDatabases: UserDatabases;
@@ -35,13 +36,24 @@ interface AccessContext {
 
 export function createNodeAccess(
   { admins, needsOldPassword, secret, sessionMs }: NodeSettings,
-  { cluster, databases, identity, log, peerSecret, stage, userDatabases, written }: AccessContext,
+  {
+    cluster,
+    databases,
+    identity,
+    log,
+    peerSecret,
+    stage,
+    tooOldPeers,
+    userDatabases,
+    written,
+  }: AccessContext,
 ): Promise<Access> {
   return createAccess({
     admins,
     sessionMs,
     needsOldPassword,
     secret: peerSecret,
+    tooOldPeers,
     clock: systemClock,
     settings: written,
     beforeCreation: (name, how) => userDatabases.upkeep.beforeCreation(name, how),
