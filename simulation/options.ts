@@ -12,6 +12,8 @@ import { leaderlessProfileNames } from './leaderless/profiles.ts';
 import { profileNames } from './profiles.ts';
 import { regionsBugs } from './regions/canaries.ts';
 import { regionsProfileNames } from './regions/profiles.ts';
+import { removalBugs } from './removal/canaries.ts';
+import { removalProfile } from './removal/run.ts';
 import { streamBugs } from './stream/canaries.ts';
 import { streamProfiles } from './stream/run.ts';
 
@@ -38,6 +40,7 @@ const strategies = [
   { profiles: profileNames, bugs: plantedBugs },
   { profiles: leaderlessProfileNames, bugs: leaderlessBugs },
   { profiles: [fillingProfile] as readonly string[], bugs: fillingBugs },
+  { profiles: [removalProfile] as readonly string[], bugs: removalBugs },
   { profiles: regionsProfileNames, bugs: regionsBugs },
   { profiles: [...streamProfiles.keys()], bugs: streamBugs },
   { profiles: [deviceProfile] as readonly string[], bugs: deviceBugs },
@@ -64,6 +67,7 @@ export const usage = `Runs production replication code in a simulated world, bre
   --profile NAME  ${profileNames.join(', ')} (all);
                   without a leader: ${leaderlessProfileNames.join(', ')};
                   with nodes that are emptied, join and move: ${fillingProfile};
+                  with nodes that are removed: ${removalProfile};
                   with a leader in each region: ${regionsProfileNames.join(', ')};
                   many databases between regions: ${[...streamProfiles.keys()].join(', ')};
                   phones with replicas: ${deviceProfile}
@@ -72,6 +76,7 @@ export const usage = `Runs production replication code in a simulated world, bre
   --canary NAME   ${Object.keys(plantedBugs).join(', ')};
                   of leaderless profiles ${Object.keys(leaderlessBugs).join(', ')};
                   of ${fillingProfile} ${Object.keys(fillingBugs).join(', ')};
+                  of ${removalProfile} ${Object.keys(removalBugs).join(', ')};
                   of regions ${Object.keys(regionsBugs).join(', ')};
                   of streams ${Object.keys(streamBugs).join(', ')};
                   of ${deviceProfile} ${Object.keys(deviceBugs).join(', ')}

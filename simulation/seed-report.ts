@@ -13,6 +13,8 @@ import { profileNamed } from './profiles.ts';
 import { noRegionsCanary, regionsBugs } from './regions/canaries.ts';
 import { regionsProfileNamed } from './regions/profiles.ts';
 import { runRegions } from './regions/run.ts';
+import { removalBugNamed } from './removal/canaries.ts';
+import { removalProfile, runRemoval } from './removal/run.ts';
 import { exitCodes, renderFailure } from './report.ts';
 import { nodesOfSeed, type RunSummary, run } from './run.ts';
 import { streamBugNamed } from './stream/canaries.ts';
@@ -55,6 +57,7 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
   const topology = streamProfiles.get(name);
   if (topology !== undefined) return runStream({ seed, nodes, seconds, topology, bug: streamBugNamed(bug) });
   if (name === deviceProfile) return runDevices({ seed, nodes, seconds, bug });
+  if (name === removalProfile) return runRemoval({ seed, nodes, seconds, bug: removalBugNamed(bug) });
   if (name === fillingProfile) {
     const decisions = { ...productionDecisions, ...fillingBugs[bug]?.canary };
     return runFilling({ seed, nodes, seconds, decisions });

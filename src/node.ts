@@ -14,6 +14,7 @@
 import { join } from 'node:path';
 import { WrittenSettings } from './access/written-settings.ts';
 import { Cluster } from './cluster/cluster.ts';
+import { NodeCopyProgress } from './cluster/copy-progress.ts';
 import { NodeDepartures } from './cluster/departures.ts';
 import { openCluster } from './cluster/open-cluster.ts';
 import { Filling } from './cluster/wholeness/filling.ts';
@@ -40,6 +41,7 @@ import { Region } from './multi-leader/regions/region.ts';
 import { createReplications } from './multi-leader/replications.ts';
 import { PeersOfClients } from './multi-leader/roaming-clients.ts';
 import { MultiLeader } from './multi-leader/stream/multi-leader.ts';
+import { WriteGate } from './replication/removal.ts';
 import { Certificates } from './runtime/certificates.ts';
 import { digest128 } from './runtime/digest.ts';
 import { Parts } from './runtime/parts.ts';
@@ -157,10 +159,11 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   // The stored databases, and then the logs, which apply their entries to them.
   const guards = await openGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, wholeness } = guards;
+  const gate = new WriteGate(() => systemClock.monotonic());
   await loadDatabases(databases, {
     'single-leader': singleLeader.routeWrites,
     'multi-leader': guardWrites(
-      guards,
+      { ...guards, leaving: { gate, region } },
       (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
     ),
     leaderless: guardWrites(guards, leaderless.routeWrites),
@@ -179,18 +182,17 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   const onRefused = (passedOver: object) => log.warn(passedOver, 'a replication passes over a document');
   const replications = parts.add(createReplications({ ...base, nodeName: name, led, wholeness, onRefused }));
   const links = linkToPeers({ ...base, region, replications, onRefused });
-  const departures = new NodeDepartures({
-    ...base,
-    leaderless,
-    members,
+  const ofCopies = { ...base, members, region: () => region.ofNode() };
+  const copyProgress = new NodeCopyProgress({
+    ...ofCopies,
     applied: () => cluster.status().applied,
-    region: () => region.ofNode(),
     copiedFrom: links.copiedFrom,
     wantLink: (peer) => region.wantLink(peer),
     lookAgain: links.lookAgain,
   });
-  parts.add(new Filling({ ...base, cluster, region, departures, members, peers: peerNames }));
-  const copyAll = async () => [...(await departures.catchUp()), ...(await region.catchUp())];
+  const departures = new NodeDepartures({ ...ofCopies, copyProgress, gate, leaderless });
+  parts.add(new Filling({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
+  const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeader({ transport, copied: links.copied, peers: peerNames, copyAll });
   const strategies: Strategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
   const roamingClients = new PeersOfClients({ ...base, strategies, peers });
@@ -203,7 +205,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     }),
   );
   const owners = parts.add(
-    new OwnersUpkeep({ ...base, cluster, leaderless, isHeard: () => departures.isHeard() }),
+    new OwnersUpkeep({ ...base, cluster, leaderless, isHeard: () => copyProgress.isHeard() }),
   );
   parts.add(
     new DocumentRepair({
@@ -250,7 +252,8 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
-      ...{ cluster, region, leaderless, strategies, departures, owners, wholeness, userDatabases, traces },
+      ...{ cluster, region, leaderless, strategies, owners, wholeness, userDatabases, traces },
+      ...{ departures, copyProgress },
     },
   );
 

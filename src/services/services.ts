@@ -304,15 +304,16 @@ export interface Departures {
   /** Whether this node refuses writes to databases that others copy from it, because it is about to be removed. */
   isLeaving(): boolean;
   /**
-   * Runs on the leader. Resolves when a node refuses such writes and the others have all its data. The result is
-   * `silent` when the node does not answer; nobody knows then whether it had data that no other node has.
-   * @throws TercetError `still_filling` with what is missing and where, `precondition_failed` when data would be lost
+   * Runs on the leader. Calls `change`, which changes the members, once the node refuses such writes and the others have all its data.
+   * The result is `silent` when the node does not answer; nobody knows then whether it had data that no other node has.
+   * @throws TercetError `still_filling` with what is missing and where, `precondition_failed` when data would be lost, or that of `change`
    */
-  prepare(node: string): Promise<'copied' | 'silent'>;
-  /** Makes the first checks of {@link prepare} on any node, and returns its refusal. The node goes on taking writes. */
-  foresee(node: string): Promise<'ready' | 'silent' | TercetError>;
-  /** Cancels the preparation: the node stays a member. */
-  stay(node: string): Promise<void>;
+  remove(node: string, change: () => Promise<void>): Promise<'copied' | 'silent'>;
+  /** Makes the first checks of {@link remove} on any node, and returns its refusal. The node goes on taking writes. */
+  foresee(node: string): Promise<'copied' | 'silent' | TercetError>;
+}
+
+export interface CopyProgressService {
   /** The databases of which this node lacks many changes that other nodes have. */
   filling(): readonly FillingDatabase[];
 }
@@ -475,6 +476,7 @@ export interface Services {
   readonly collaboration?: Collaboration;
   readonly userDatabases?: UserDatabaseServices;
   readonly departures?: Departures;
+  readonly copyProgress?: CopyProgressService;
   readonly owners?: OwnersService;
   readonly region?: RegionServices;
   readonly wholeness?: Wholeness;

@@ -1,6 +1,8 @@
-/** A document that the other nodes could not take does not go with the node that is removed. */
+/** A node that is removed takes no acknowledged write along. */
 
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { limits } from '../../src/config.ts';
@@ -43,4 +45,20 @@ test('a node stays while it has the last copy of a document, and says which one 
     const nodesLeft = (await ask('GET', `${n2!.url}/_cluster`))?.json.nodes;
     return Array.isArray(nodesLeft) && nodesLeft.length === 2;
   });
+}, 120_000);
+
+test('a node refuses a write whose request began before its removal, and ends after it', async () => {
+  const nodes = await harness.startCluster(3);
+  const [n1, n2] = nodes;
+  await createDatabase(nodes, 'calendar', 'strategy=multi-leader');
+  await untilStatus(201, 'PUT', `${n1!.url}/calendar/early`, {});
+  const headers = { 'content-type': 'application/json', 'content-length': 2 };
+  const upload = request(`${n1!.url}/calendar/late`, { method: 'PUT', headers, agent: false });
+  const answer = once(upload, 'response');
+  upload.write('{');
+  expect(await harness.run(['node', 'remove', 'n1', '--url', n2!.url]).exited).toBe(0);
+  upload.end('}');
+  const [response] = await answer;
+  expect(response.resume().statusCode).toBe(503);
+  expect((await ask('GET', `${n2!.url}/calendar/early`))?.status).toBe(200);
 }, 120_000);

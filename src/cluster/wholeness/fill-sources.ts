@@ -9,7 +9,7 @@ import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { awaitedSource, isFilling, type RegionPlace, type Source } from '../../replication/wholeness.ts';
 import type { ClusterMember, LeaderServices } from '../../services/services.ts';
 import { isPulled } from '../../strategies.ts';
-import type { NodeDepartures } from '../departures.ts';
+import type { NodeCopyProgress } from '../copy-progress.ts';
 import type { NodeStage } from './stage.ts';
 
 const answerMsMax = 2_000;
@@ -23,7 +23,7 @@ export interface FillSourcesContext {
   readonly self: string;
   readonly stage: NodeStage;
   readonly databases: Pick<Databases, 'names' | 'replication'>;
-  readonly departures: Pick<NodeDepartures, 'progressFrom'>;
+  readonly copyProgress: Pick<NodeCopyProgress, 'progressFrom'>;
   readonly inbox: Pick<Inbox, 'answer'>;
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
@@ -94,8 +94,8 @@ export class FillSources {
   }
 
   async #progress(name: string, answer: Answer | undefined): Promise<Progress> {
-    const { databases, departures } = this.#context;
-    const told = answer && (await departures.progressFrom(name));
+    const { copyProgress, databases } = this.#context;
+    const told = answer && (await copyProgress.progressFrom(name));
     if (answer === undefined || told === undefined) {
       const advice = `if it is gone for good, take it out with "tercet node remove ${name}"`;
       return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };

@@ -1,18 +1,22 @@
 /**
  * The way of writes into a multi-leader or leaderless database of the cluster, whoever makes them: a request, an editor, a
  * replication, or a program that embeds the node. A write waits until the node is whole, and its acknowledgement waits until no drop
- * can take it away.
+ * can take it away. A node that is being removed refuses writes that only it would have.
  */
 
 import type { RouteWrites } from '../../database/databases.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import type { Writes } from '../../database/writing/writes.ts';
+import { failure } from '../../errors.ts';
+import type { WriteGate } from '../../replication/removal.ts';
 import type { Wholeness } from '../../services/wholeness.ts';
 import type { Drops } from './drops.ts';
 
 interface Guards {
   readonly wholeness: Pick<Wholeness, 'admit'>;
   readonly drops: Pick<Drops, 'acknowledge' | 'expectWrite'>;
+  /** Absent for databases whose writes go to several nodes at once. */
+  readonly leaving?: { readonly gate: WriteGate; readonly region: { readonly isAlone: boolean } };
 }
 
 interface Guarded {
@@ -60,13 +64,24 @@ class GuardedWrites implements Required<Omit<Writes, 'transact'>> {
   }
 
   async #guard(write: () => Promise<EditOutcome[]>): Promise<EditOutcome[]> {
-    const { drops, wholeness } = this.#guards;
+    const { drops, leaving, wholeness } = this.#guards;
     const { identity, isOfRegion, name } = this.#database;
     // The leader of a region checks a write against the region's data, and a majority stores it.
     const admission = isOfRegion ? undefined : wholeness.admit(name, 'relayed');
     if (admission !== undefined) await admission;
-    drops.expectWrite(identity);
-    const outcomes = await write();
+    // HTTP has asked the gate too, but the body of a request may take long to arrive.
+    const gate = isOfRegion && leaving?.region.isAlone === false ? undefined : leaving?.gate;
+    if (gate?.beginWrite() === false) {
+      const reason = 'This node is being removed from the cluster: ask another node.';
+      throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
+    }
+    let outcomes: EditOutcome[];
+    try {
+      drops.expectWrite(identity);
+      outcomes = await write();
+    } finally {
+      gate?.endWrite();
+    }
     const permission = drops.acknowledge(identity);
     if (permission !== undefined) await permission;
     return outcomes;

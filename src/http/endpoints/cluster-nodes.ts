@@ -134,14 +134,7 @@ async function removeCopied(
     await cluster.nodes.remove(name);
     return false;
   }
-  const prepared = await departures.prepare(name);
-  try {
-    await cluster.nodes.remove(name);
-  } catch (error) {
-    await departures.stay(name);
-    throw error;
-  }
-  return prepared === 'silent';
+  return (await departures.remove(name, () => cluster.nodes.remove(name))) === 'silent';
 }
 
 function notCopied(name: string): string {

@@ -63,8 +63,8 @@ function certificateOf({ services: { tls } }: Exchange): object {
 /**
  * A whole node stays ready while it copies from others: otherwise two nodes that copy from each other would both be out of service.
  */
-function fillingOf({ services: { departures } }: Exchange): object {
-  const filling = departures?.filling() ?? [];
+function fillingOf({ services: { copyProgress } }: Exchange): object {
+  const filling = copyProgress?.filling() ?? [];
   if (filling.length === 0) return {};
   const rows = filling.slice(0, fillingShownMax).map(({ changesPending, database, from }) => ({
     database,

@@ -9,7 +9,7 @@
  */
 
 import type { Addresses } from '../../cluster/addresses.ts';
-import type { RegionOfNode } from '../../cluster/departures.ts';
+import type { RegionOfNode } from '../../cluster/copy-progress.ts';
 import type { NodeStage } from '../../cluster/wholeness/stage.ts';
 import type { Topology } from '../../config.ts';
 import { limits } from '../../config.ts';

@@ -1,0 +1,167 @@
+/** A node with one multi-leader database. It takes writes through the production gate, copies the other members, and answers them. */
+
+import type { Extent, Question } from '../../src/replication/extents.ts';
+import { WriteGate } from '../../src/replication/removal.ts';
+import type { Network } from '../network.ts';
+import type { SeededRandom } from '../random.ts';
+import { microsecondsOf, type World } from '../world.ts';
+import type { RemovalBug } from './canaries.ts';
+
+export interface Surroundings {
+  readonly world: World;
+  readonly random: SeededRandom;
+  readonly network: Network<() => void>;
+  /** The committed members. The cluster's log is not simulated, and all nodes know them at once. */
+  readonly members: Set<RemovalNode>;
+  readonly bug: RemovalBug | undefined;
+}
+
+export interface Write {
+  readonly node: string;
+  readonly at: number;
+  /** Until then other nodes cannot copy it, and pass it over. */
+  unreadableUntil: number;
+}
+
+export const database = 'notes';
+const copyPauseMsMax = 400;
+const drainPauseMs = 5;
+
+export class RemovalNode {
+  readonly name: string;
+  /** The writes on the disk, in the order of the feed. */
+  readonly feed: Write[] = [];
+  isUp = false;
+  startedAt = 0;
+  gate = new WriteGate(() => 0);
+  readonly #around: Surroundings;
+  readonly #stored = new Set<Write>();
+  /** The checkpoints on the disk, by the name of the source. */
+  readonly #copies = new Map<string, { readonly place: number; readonly passedOver: readonly Write[] }>();
+  #run = 0;
+
+  constructor(name: string, around: Surroundings) {
+    this.name = name;
+    this.#around = around;
+  }
+
+  has(write: Write): boolean {
+    return this.#stored.has(write);
+  }
+
+  start(): void {
+    const { bug, world } = this.#around;
+    this.isUp = true;
+    this.startedAt = world.now();
+    this.gate = new WriteGate(() => (bug === 'closed-for-ever' ? 0 : world.now() / 1_000));
+    this.#copyAgainAndAgain();
+  }
+
+  crash(): void {
+    this.isUp = false;
+    this.#run += 1;
+  }
+
+  /** Runs work later, unless the process has ended by then. */
+  after(delayMs: number, work: () => void): void {
+    this.#around.world.after(microsecondsOf(delayMs), this.#whileUp(work));
+  }
+
+  write(write: Write, onAcknowledged: () => void): void {
+    const { bug, random } = this.#around;
+    const hasBegun = this.gate.beginWrite();
+    if (!hasBegun && bug !== 'gate-ignored') return;
+    this.after(random.between(1, random.chance(0.1) ? 600 : 10), () => {
+      this.#store(write);
+      if (hasBegun) this.gate.endWrite();
+      onAcknowledged();
+    });
+  }
+
+  /** The answer may never come. */
+  request<Answer>(
+    other: RemovalNode,
+    serve: (answer: (told: Answer) => void) => void,
+    onAnswer: (told: Answer) => void,
+  ): void {
+    const hear = this.#whileUp(onAnswer);
+    this.#send(other, () => other.isUp && serve((told) => other.#send(this, () => hear(told))));
+  }
+
+  answer(question: Question, answer: (extents: readonly Extent[]) => void): void {
+    const { bug, world } = this.#around;
+    world.note(this.name, 'is asked', question);
+    if (question.op === 'copied') return answer([this.#copied(question.from)]);
+    const attempt = 'attempt' in question ? question.attempt : undefined;
+    if (question.op === 'open') this.gate.open(attempt);
+    if (question.op === 'close') this.gate.close(attempt);
+    const isNeeded = question.op === 'extent' && attempt !== undefined && !this.gate.isClosedBy(attempt);
+    if (isNeeded && bug !== 'restart-unnoticed')
+      return answer([{ database: '', place: 0, error: 'it was open', isNeeded }]);
+    const tell = () => {
+      if (question.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way')
+        this.after(drainPauseMs, tell);
+      else answer([{ database, place: this.feed.length }]);
+    };
+    tell();
+  }
+
+  /** Takes a second look at the writes that the copy has passed over. */
+  #copied(from: string): Extent {
+    const { bug } = this.#around;
+    const { passedOver = [], place = 0 } = this.#copies.get(from) ?? {};
+    const missing = passedOver.filter((write) =>
+      bug === 'no-second-look' ? !this.has(write) : !this.#take(write),
+    );
+    if (missing.length === 0 || bug === 'passed-over-forgotten') return { database, place };
+    const text = `lacks ${missing.length} documents`;
+    return { database, place: 0, error: text, passedOver: { text, isMissing: true } };
+  }
+
+  #copyAgainAndAgain(): void {
+    const { members, random } = this.#around;
+    for (const source of members) if (source !== this) this.#copy(source);
+    this.after(random.between(10, copyPauseMsMax), () => this.#copyAgainAndAgain());
+  }
+
+  #copy(source: RemovalNode): void {
+    const known = this.#copies.get(source.name);
+    const { passedOver = [], place = 0 } = known ?? {};
+    this.request<readonly Write[]>(
+      source,
+      (answer) => answer(source.feed.slice(place)),
+      (writes) => {
+        if (this.#copies.get(source.name) !== known) return;
+        const skipped = writes.filter((write) => !this.#take(write));
+        this.#copies.set(source.name, {
+          place: place + writes.length,
+          passedOver: [...passedOver, ...skipped],
+        });
+      },
+    );
+  }
+
+  /** Returns whether the write is here afterwards. */
+  #take(write: Write): boolean {
+    if (this.#around.world.now() >= write.unreadableUntil) this.#store(write);
+    return this.has(write);
+  }
+
+  #store(write: Write): void {
+    if (this.has(write)) return;
+    this.#stored.add(write);
+    this.feed.push(write);
+  }
+
+  #send(to: RemovalNode, message: () => void): void {
+    if (to === this) this.after(0, message);
+    else this.#around.network.send(this.name, to.name, message);
+  }
+
+  #whileUp<Values extends unknown[]>(work: (...values: Values) => void): (...values: Values) => void {
+    const run = this.#run;
+    return (...values) => {
+      if (run === this.#run) work(...values);
+    };
+  }
+}
