@@ -104,7 +104,8 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
   beforeAll(async () => {
     const options = { nodes, corsOrigins: ['loopback'], ...(users && { admins: { admin: password } }) };
     await makeExamples();
-    [cluster, browser] = await Promise.all([openTestCluster(options), launchChromium()]);
+    browser = await launchChromium();
+    cluster = await openTestCluster(options);
     if (users !== undefined) await addUsers(users);
     const [port] = (await freePorts(1)) as [number];
     const named = cluster.nodes.map(({ name }, at) => ({ name, url: cluster.urls[at]! }));

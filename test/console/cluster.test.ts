@@ -16,6 +16,7 @@ let browser: Browser;
 let nodes: readonly TestNode[];
 
 beforeAll(async () => {
+  browser = await launchChromium();
   const ports = await freePorts(3);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const starting = ['seoul', 'oregon', 'berlin'].map((region, at) =>
@@ -26,7 +27,7 @@ beforeAll(async () => {
       flags: ['--region', region, '--cors-origins', 'loopback'],
     }),
   );
-  [browser, nodes] = await Promise.all([launchChromium(), Promise.all(starting), makeConsole()]);
+  [nodes] = await Promise.all([Promise.all(starting), makeConsole()]);
   await createDatabase(nodes, 'notes', 'strategy=multi-leader');
 });
 afterAll(() => Promise.all([browser?.close(), harness.close()]));

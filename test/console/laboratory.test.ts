@@ -27,14 +27,12 @@ let site: Site;
 let visitor: Visitor;
 
 beforeAll(async () => {
-  [browser, site] = await Promise.all([
-    launchChromium(),
-    openSite({ nodes: 1, admins: { admin: 'a long secret' } }),
-  ]);
+  browser = await launchChromium();
+  site = await openSite({ nodes: 1, admins: { admin: 'a long secret' } });
   visitor = await newVisitor(browser);
 }, 120_000);
 
-afterAll(() => Promise.all([browser?.close(), site.close()]));
+afterAll(() => Promise.all([browser?.close(), site?.close()]));
 
 /** Goes by way of the gallery, so that nothing stays of the last test's run. */
 async function open(hash = '#lab?'): Promise<Page> {

@@ -14,10 +14,8 @@ let admin: Visitor;
 let isSignedIn = false;
 
 beforeAll(async () => {
-  [browser, site] = await Promise.all([
-    launchChromium(),
-    openSite({ admins: { root: 'secret' }, corsOrigins: ['loopback'] }),
-  ]);
+  browser = await launchChromium();
+  site = await openSite({ admins: { root: 'secret' }, corsOrigins: ['loopback'] });
   admin = await newVisitor(browser);
   await createOrders(site, 'orders');
   await createOrders(site, 'notes', 'multi-leader');
@@ -38,7 +36,7 @@ beforeAll(async () => {
   );
   await site.call('PUT', '/_replicator/imports', { source: 'inbox', target: 'orders', continuous: true }, 2);
 });
-afterAll(() => Promise.all([browser?.close(), site.close()]));
+afterAll(() => Promise.all([browser?.close(), site?.close()]));
 
 const addressOf = (place: string) => `${site.proxied}/_console/#/${place}`;
 
