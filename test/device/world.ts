@@ -32,7 +32,9 @@ export class DeviceWorld {
         admins: { [admin.name]: admin.password },
         corsOrigins: ['loopback'],
       });
-      this.scene = new Scene(this.cluster.urls);
+      // Ann asks the first node, and tests count on it that she finds there what they wrote. A client of all nodes would stay
+      // at another one after a single refusal.
+      this.scene = new Scene(this.cluster.urls.slice(0, 1));
       for (const name of ['ann', 'ben'])
         await this.scene.post('/_users', {
           _id: `org.couchdb.user:${name}`,
