@@ -67,7 +67,7 @@ function leftOut(modules: readonly TestModule[], { files, isLong }: Suite): read
   const missed = (tier: string) => files.filter((path) => tierOf(path) === tier && !ran.has(path)).length;
   const [daily, rest] = [missed('daily'), missed('rest')];
   if (isLong || (daily > 0 && rest > 0)) return [];
-  const others = `LEFT OUT: ${rest} files with processes, browsers, faulty disks and the package: npm run test:rest`;
+  const others = `LEFT OUT: ${rest} files with processes, browsers, faulty disks, the package or long waits: npm run test:rest`;
   const long = `LEFT OUT: the long variants of ${files.filter(hasLongVariant).length} files: npm run test:long`;
   return rest > 0 ? [others, long] : [long];
 }

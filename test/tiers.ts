@@ -2,7 +2,7 @@
  * Which command runs which tests. Each file belongs to one of two tiers by its path:
  *
  *   daily   `npm test`            needs nothing but Node and git
- *   rest    `npm run test:rest`   processes, browsers, faulty disks and the package
+ *   rest    `npm run test:rest`   processes, browsers, faulty disks, the package, and a few slow files
  *
  * Some files of both tiers have long variants, which `npm run test:long` runs.
  */
@@ -25,6 +25,14 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/device/stored-data.': 'rest',
   'test/end-to-end/': 'rest',
   'test/package.': 'rest',
+  // Nodes in one process that wait for real time-outs, or have many users and large requests.
+  'test/conformance/divergence.': 'rest',
+  'test/conformance/http-large-requests.': 'rest',
+  'test/conformance/lost-members.': 'rest',
+  'test/conformance/open-rights.': 'rest',
+  'test/conformance/partial-nodes.': 'rest',
+  'test/conformance/per-user.': 'rest',
+  'test/conformance/single-leader-page.': 'rest',
   // Real clients.
   'test/end-to-end/nano.': 'daily',
   'test/end-to-end/pouchdb.': 'daily',
