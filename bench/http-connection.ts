@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type Response, ResponseReader } from './response-reader.ts';
 
@@ -6,29 +7,31 @@ export interface Address {
   readonly port: number;
 }
 
+/** All sockets read into this buffer, which spares the client a stream and an allocation for each answer. */
+const readBuffer = Buffer.allocUnsafe(65_536);
+
 /** One kept-alive connection with at most one request on its way. */
 export class HttpConnection {
   readonly #socket: Socket;
   readonly #reader: ResponseReader;
   #waiting: { resolve: (response: Response) => void; reject: (error: Error) => void } | undefined;
 
-  private constructor(socket: Socket, keepBodies: boolean) {
+  private constructor({ host, port }: Address, keepBodies: boolean) {
+    const callback = (length: number) => {
+      this.#receive(readBuffer.subarray(0, length));
+      return true;
+    };
+    const socket = connect({ host, port, noDelay: true, onread: { buffer: readBuffer, callback } });
     this.#socket = socket;
     this.#reader = new ResponseReader(keepBodies);
-    socket.on('data', (bytes) => this.#receive(bytes));
     socket.on('error', (error) => this.#fail(error));
     socket.on('close', () => this.#fail(new Error('the other side closed the connection')));
   }
 
-  static open({ host, port }: Address, keepBodies = false): Promise<HttpConnection> {
-    return new Promise((resolve, reject) => {
-      const socket = connect({ host, port, noDelay: true });
-      socket.once('error', reject);
-      socket.once('connect', () => {
-        socket.off('error', reject);
-        resolve(new HttpConnection(socket, keepBodies));
-      });
-    });
+  static async open(address: Address, keepBodies = false): Promise<HttpConnection> {
+    const connection = new HttpConnection(address, keepBodies);
+    await once(connection.#socket, 'connect');
+    return connection;
   }
 
   /** Sends a whole request; rejects when the connection ends before the whole response is there. */

@@ -32,7 +32,7 @@ export class ResponseReader {
     this.#keepBody = keepBody;
   }
 
-  /** Takes the next bytes of the socket; gives the response once it is whole. */
+  /** Takes the next bytes of the socket; gives the response once it is whole. The caller may then overwrite the bytes. */
   push(received: Buffer): Response | undefined {
     let bytes = this.#rest.length > 0 ? Buffer.concat([this.#rest, received]) : received;
     this.#rest = nothing;
@@ -49,7 +49,7 @@ export class ResponseReader {
       } else {
         const ended = state.kind === 'head' ? this.#readHead(bytes) : this.#readChunkSize(bytes);
         if (ended === undefined) {
-          this.#rest = bytes;
+          this.#rest = Buffer.from(bytes);
           return undefined;
         }
         if (ended === 'whole') return this.#finish();

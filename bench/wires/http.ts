@@ -4,7 +4,7 @@ import type { Wire } from './wire.ts';
 export const groupDatabase = 'bench';
 
 export async function openTercetWire(address: Address): Promise<Wire> {
-  const send = sender(await HttpConnection.open(address, true));
+  const send = sender(await HttpConnection.open(address));
   return {
     put: (key, value) => send.request(requestText('PUT', `/${groupDatabase}/${key}`, value)),
     get: (key) => send.request(requestText('GET', `/${groupDatabase}/${key}`)),
@@ -14,7 +14,7 @@ export async function openTercetWire(address: Address): Promise<Wire> {
 
 /** etcd's gateway turns JSON with base64 into its gRPC. */
 export async function openGatewayWire(address: Address): Promise<Wire> {
-  const send = sender(await HttpConnection.open(address, true));
+  const send = sender(await HttpConnection.open(address));
   const base64 = (text: string) => Buffer.from(text).toString('base64');
   return {
     put: (key, value) => {
@@ -32,9 +32,9 @@ const valueBytesMin = 256;
 function sender(connection: HttpConnection) {
   return {
     request: async (request: string, wanted: 'success' | 'value' = 'success'): Promise<void> => {
-      const { status, bodyBytes, body } = await connection.send(request);
+      const { status, bodyBytes } = await connection.send(request);
       if (status >= 300)
-        throw new Error(`${request.slice(0, request.indexOf('\r\n'))} was answered ${status}: ${body}`);
+        throw new Error(`${request.slice(0, request.indexOf('\r\n'))} was answered ${status}`);
       if (wanted === 'value' && bodyBytes < valueBytesMin) throw new Error('a value is missing');
     },
     close: () => connection.close(),
