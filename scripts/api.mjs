@@ -100,7 +100,7 @@ function snapshotOf(folder, { name, specifier }) {
     .replaceAll("'entry:'", `'${manifest.name}'`)
     .replace(/^.*(Engine\w+)\['(\w+)'\].*$/gm, (_, owner, member) => memberOf(folder, owner, member))
     // Only the keys of the table of errors are public. Its sentences may change.
-    .replace(/\{\s+readonly status: \d+;\s+readonly error: .*\s+readonly reason: .*\s+\}/g, 'ErrorShape')
+    .replace(/\{\s+readonly status: \d+;\s+readonly error: [\s\S]*?\n {4}\}/g, 'ErrorShape')
     .replace(comments, '')
     .replace(/^ *\/\/ (?!.*@deprecated).*\n/gm, '')
     .replace(/\/\/ .*@deprecated.*\n */g, '/** @deprecated */ ');

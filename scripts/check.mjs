@@ -1,5 +1,5 @@
-// Types, lint, unused code and the version. The tools run at once, because each of them leaves most cores idle; what a failing
-// one says comes whole.
+// Types, lint, unused code, the public API and the version. The tools run at once, because each of them leaves most cores idle;
+// what a failing one says comes whole.
 import { spawn } from 'node:child_process';
 
 const commands = [
@@ -8,6 +8,7 @@ const commands = [
   'tsc -p console',
   'biome check --error-on-warnings .',
   'knip',
+  'node scripts/api.mjs',
   'node scripts/release.mjs',
 ];
 
