@@ -127,6 +127,8 @@ export class StoredText {
     const { edits, shown, sides } = stored;
     const text = this.#text;
     if (!isWanted()) return;
+    if (edits === undefined)
+      throw tooMuch('jsonDepthMax', 'The state of the text has values that are nested too deeply.');
     mustHaveRoom();
     const mustFit = (more: number) => {
       if (text.pieces + more > limits.piecesMax * piecesHeadroom) throw tooManyPieces();

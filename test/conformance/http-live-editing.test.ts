@@ -316,6 +316,15 @@ describe('limits', () => {
     await expect.poll(() => full.text.length, { timeout: 10_000 }).toBe(1_100);
   });
 
+  it('refuse to open a state whose values are nested too deeply', async () => {
+    const { app, edit } = await open();
+    const doc = new Doc();
+    doc.getMap('notes').set('deep', JSON.parse(`${'['.repeat(300)}${']'.repeat(300)}`));
+    await app.request('PUT', '/pages/home', storedText(doc));
+    const refused = await new Promise((resolve) => edit('home').provider.once('connection-error', resolve));
+    expect(refused).toMatchObject({ message: expect.stringContaining('413') });
+  });
+
   it('end a connection for good whose message is too large', async () => {
     const { edit } = await open({ limits: { messageBytesMax: 10_000 } });
     const editor = edit('home');

@@ -77,8 +77,8 @@ export interface PageAndDocument {
 
 export interface StoredEdits {
   readonly kind: 'edits';
-  /** The edits that the page lacks. */
-  readonly edits: EditSteps;
+  /** The edits that the page lacks. Undefined when their values are nested too deeply. */
+  readonly edits: EditSteps | undefined;
   /** The snapshot of the edits that stand for the document. */
   readonly state: Uint8Array;
   /** The leaves that are not deleted, the winner first. */
@@ -131,7 +131,7 @@ class Reading {
     if (!hasAllOf(this.#page, stored)) shortenLineEnds(stored);
     return {
       kind: 'edits',
-      edits: stepsOf([encodeStateAsUpdate(stored, encodeStateVector(this.#page))]),
+      edits: editSteps([encodeStateAsUpdate(stored, encodeStateVector(this.#page))]),
       state: encodeSnapshot(snapshot(stored)),
       sides: sides.map(({ revision }) => revision),
       shown: leaves.map(({ revision }) => revision),
@@ -296,10 +296,6 @@ function editsOf(doc: Doc, change: (doc: Doc) => void): EditSteps {
   const updates: Uint8Array[] = [];
   doc.on('update', (update: Uint8Array) => updates.push(update));
   change(doc);
-  return stepsOf(updates);
-}
-
-function stepsOf(updates: readonly Uint8Array[]): EditSteps {
   const steps = editSteps(updates);
   assert(steps !== undefined, 'Yjs can read the edits that it has written');
   return steps;
