@@ -86,6 +86,8 @@ export class OtherNode {
   shown = '';
   /** The editors that are connected there. */
   readonly clients = new Set<number>();
+  /** How often the node has joined this page. */
+  joins = 0;
   framesOut = 0;
   /** Edits that wait until fewer frames are on their way. */
   waiting: Uint8Array[] = [];
@@ -189,6 +191,7 @@ export class OtherNodes {
     writeVarUint8Array(answer, encodeStateAsUpdate(doc, known));
     writeVarUint8Array(answer, encodeStateVector(doc));
     if (state !== undefined) writeVarUint8Array(answer, encodeSnapshot(state));
+    node.joins += 1;
     this.#became(node, 'open');
     this.#introduce(node).catch(onDefect);
     return toUint8Array(answer);
@@ -246,11 +249,13 @@ export class OtherNodes {
   ): Promise<Uint8Array | undefined> {
     const { limits, page, request } = this.#context;
     const frame = encodeFrame({ ...page, word, onBehalfOf, bytes });
+    const { joins } = node;
     node.framesOut += 1;
     try {
       const answer = await request(node.name, frame, limits.answerMsMax);
       if (answer[0] === 1) return answer;
-      this.#became(node, 'closed');
+      // The node may have opened the page after it gave this answer, and its join may have come first.
+      if (node.joins === joins) this.#became(node, 'closed');
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       this.#became(node, 'lost');

@@ -25,6 +25,8 @@ const depthMax = 256;
 /** Yjs makes several objects for each embedded map or list, and many for an embedded document. */
 const valuesOfType = 3;
 const valuesOfDocument = 50;
+/** The members of a large object take much longer to read and to write. */
+const [largeObjectMembersMin, valuesOfMember] = [1_000, 10];
 
 export interface Step {
   readonly author: number;
@@ -122,8 +124,12 @@ function valuesOf({ content }: Item): number {
 function valuesIn(values: readonly unknown[], depth = 0): number {
   if (depth > depthMax) throw new RangeError('the values are nested too deeply');
   let count = values.length;
-  for (const value of values)
-    if (typeof value === 'object' && value !== null && !(value instanceof Uint8Array))
-      count += valuesIn(Object.values(value), depth + 1);
+  for (const value of values) {
+    if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue;
+    const members = Object.values(value);
+    count += valuesIn(members, depth + 1);
+    if (!Array.isArray(value) && members.length >= largeObjectMembersMin)
+      count += members.length * valuesOfMember;
+  }
   return count;
 }
