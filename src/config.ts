@@ -47,7 +47,7 @@ export const limits = {
   /** A sender must deliver its whole body within this time, unless it keeps a minimal pace (attachments). */
   requestTimeMsMax: 300_000,
   bulkDocumentsMax: 100_000,
-  /** The approximate size of one key, and of all other parameters together, in the body of a list or a view. */
+  /** The approximate size of one key, and of all other parameters together, in the body of a list, a view, a query or a feed. */
   parameterBytesMax: 500_000,
   /** The leader checks a transaction without a pause, and logs its bodies as one entry. */
   transactionReadsMax: 10_000,
@@ -69,6 +69,12 @@ export const limits = {
   threadQueueBytesMax: 128_000_000,
   /** Names in `fields` or in `sort` of a query. */
   shownFieldsMax: 1_000,
+  /** Values in a design document, a user or a `_security`, unless a server admin writes it. Names and long texts count as several. */
+  definitionSizeMax: 50_000,
+  /** Members of one object in a document, unless a server admin writes it. V8 enlarges the table of an object in one step. */
+  objectMembersMax: 200_000,
+  /** The indexes among which a query chooses, unless a server admin asks. */
+  databaseIndexesMax: 2_000,
   /** Fields of one index. */
   indexFieldsMax: 32,
   /** The memory that one user takes on a node with documents that are open for live editing. */

@@ -257,7 +257,7 @@ export class Database {
     const transact = this.#writes.transact?.bind(this.#writes);
     if (transact === undefined) throw failure('bad_request', 'A transaction needs a single-leader database.');
     const states = new TextStates(this.name);
-    const [edits, reads] = [withStates(transaction.edits, states), transaction.reads];
+    const [edits, reads] = [[...withStates(transaction.edits, states)], transaction.reads];
     // One round is enough, unless a design document changes in between, or a text needs its state.
     for (let isAgain = false; ; isAgain = true) {
       if (isAgain || this.hasValidation) await this.#writes.settled?.(edits.map(({ id }) => id));

@@ -169,7 +169,8 @@ export function checkDocumentId(id: unknown, bytesMax: number): string {
   // A lone surrogate has no UTF-8. All of them would become the same replacement character, and so different ids would
   // become one.
   if (!id.isWellFormed()) throw failure('illegal_docid', 'Document id must be well-formed Unicode');
-  if (utf8Length(id) > bytesMax) throw failure('illegal_docid', 'Document id is too long');
+  if (id.length > bytesMax || utf8Length(id) > bytesMax)
+    throw failure('illegal_docid', 'Document id is too long');
   return id;
 }
 

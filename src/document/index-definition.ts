@@ -23,8 +23,12 @@ export function withFieldsInOrder(body: Uint8Array): Uint8Array {
   for (const view of Object.keys(views)
     .sort()
     .map((name) => views[name])) {
-    const fields = memberOf(memberOf(view, 'map'), 'fields');
-    if (!isJsonObject(fields)) continue;
+    const map = memberOf(view, 'map');
+    const fields = memberOf(map, 'fields');
+    if (!isJsonObject(map) || !isJsonObject(fields)) continue;
+    // A search in vain would read the rest of the text, and that for each of thousands of views.
+    const isFirst = Object.keys(map).every((name) => name >= 'fields');
+    if (!isFirst || Object.values(fields).some((direction) => typeof direction !== 'string')) continue;
     const stored = `"map":{"fields":${canonicalJson(fields, Number.POSITIVE_INFINITY)}`;
     const start = text.indexOf(stored, end);
     if (start < 0) continue;
@@ -39,7 +43,8 @@ export function definedOrder(view: unknown, fields: JsonObject): readonly string
   const names = Object.keys(fields);
   const defined = memberOf(memberOf(memberOf(view, 'options'), 'def'), 'fields');
   const order = Array.isArray(defined) ? defined.map(nameIn) : [];
-  const isSame = order.length === names.length && names.every((name) => order.includes(name));
+  const named = new Set(order);
+  const isSame = order.length === names.length && names.every((name) => named.has(name));
   return isSame ? (order as readonly string[]) : names;
 }
 

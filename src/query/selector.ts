@@ -2,6 +2,7 @@
 
 import { limits } from '../config.ts';
 import { ExactNumber, withPlainNumbers } from '../document/json/exact-number.ts';
+import { namesInOrder } from '../document/json/json-reader.ts';
 import { isJsonObject, isPlainValue } from '../document/json/json-values.ts';
 import { badRequest, failure } from '../errors.ts';
 import { compileCondition, type Matcher } from './conditions.ts';
@@ -60,7 +61,7 @@ function measure(measures: SelectorMeasures, value: unknown, { depth, name, path
   if (isLeaf(value)) return;
   if (depth === selectorDepthMax) throw badRequest(`Selector error: nested deeper than ${selectorDepthMax}`);
   if (isJsonObject(value)) {
-    for (const inner of Object.keys(value))
+    for (const inner of namesInOrder(value))
       measure(measures, value[inner], {
         name: inner,
         depth: depth + 1,
@@ -94,13 +95,16 @@ function grow(measures: SelectorMeasures, size: number): void {
   throw failure('bad_request', reason, { limit: 'selectorSizeMax' });
 }
 
-/** Whether any JSON value is within a size, counted as that of a selector. */
-export function isWithinSize(whole: unknown, sizeMax: number): boolean {
+/** Whether any JSON value is within a size, counted as that of a selector. @param nameWeight the values that a name counts as */
+export function isWithinSize(whole: unknown, sizeMax: number, nameWeight = 0): boolean {
   let left = sizeMax;
-  const fits = (value: unknown): boolean => {
-    left -= sizeOf(value);
+  const fits = (value: unknown, weight = 1): boolean => {
+    left -= weight * sizeOf(value instanceof ExactNumber ? value.text : value);
     if (left < 0) return false;
-    return isPlainValue(value) || (Array.isArray(value) ? value : Object.values(value as object)).every(fits);
+    if (Array.isArray(value)) return value.every((item) => fits(item));
+    return (
+      !isJsonObject(value) || namesInOrder(value).every((name) => fits(name, nameWeight) && fits(value[name]))
+    );
   };
   return fits(whole);
 }

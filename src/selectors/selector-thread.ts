@@ -20,7 +20,8 @@ answerQuestions<SelectorQuestion>(
     const result = perform(work, task, input);
     // The normal form of a selector has a few more values than the selector itself.
     const sizeMax = limits.selectorSizeMax + 3 * limits.selectorConditionsMax;
-    return isWithinSize(result, sizeMax) ? { kind: 'done', result } : { kind: 'too_large' };
+    const isSmall = task === 'shown' || isWithinSize(result, sizeMax);
+    return isSmall ? { kind: 'done', result } : { kind: 'too_large' };
   },
   (error) => (error instanceof TercetError ? { code: error.code, reason: error.reason } : error),
 );

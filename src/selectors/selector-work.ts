@@ -1,5 +1,7 @@
 /** Everything that a node does with a client's selector. Inputs and results are plain data, so any thread can do the work. */
 
+import { withFields } from '../document/json/field-paths.ts';
+import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { type Covering, coveringOf } from '../query/mango/covering.ts';
 import { fieldsOf, normalSelector } from '../query/mango/normal-selector.ts';
@@ -18,6 +20,8 @@ import { type CompiledSelector, compileMeasured } from '../query/selector.ts';
 
 /** The parts of a query beside its selector that decide on the plan. */
 export type Order = Omit<Wanted, 'selector'>;
+
+export type FieldPaths = readonly (readonly string[])[];
 
 interface Planning {
   readonly order: Order;
@@ -52,6 +56,10 @@ export class SelectorWork {
 
   matches(json: string | Uint8Array): boolean {
     return this.#compiled.matches(JSON.parse(typeof json === 'string' ? json : decoder.decode(json)));
+  }
+
+  shown({ json, paths }: { readonly json: Uint8Array; readonly paths: FieldPaths }): string {
+    return writeJsonText(withFields(readJsonText(json) as JsonObject, paths));
   }
 
   normal(): JsonObject {

@@ -19,6 +19,7 @@ import { ThreadQueue } from '../runtime/thread-queue.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import {
   type Analysis,
+  type FieldPaths,
   type Order,
   perform,
   type SelectorAnswer,
@@ -34,6 +35,8 @@ const stepsOfValue = 80;
 const stepsOfPattern = 20_000;
 /** Planning may go through the whole selector for each condition and each field of an index. */
 const stepsOfPlanning = 50;
+/** For each byte of a document: reading it, and for each shown field a copy of the objects above that field. */
+const stepsOfShowing = { document: 8, field: 2 };
 const heapMegabytesMax = 512;
 
 const thread = new Thread<SelectorQuestion>({
@@ -75,6 +78,12 @@ export class SharedSelector {
   /** @param json the document in the form that clients see */
   matches(json: string | Uint8Array): Promise<boolean> {
     return this.#do('matches', json, { steps: this.#measures.steps * json.length, bytes: json.length });
+  }
+
+  /** The text of a document with only the fields that a query asks for beside its selector. */
+  shown(json: Uint8Array, paths: FieldPaths): Promise<string> {
+    const steps = (stepsOfShowing.document + stepsOfShowing.field * paths.length) * json.length;
+    return this.#do('shown', { json, paths }, { steps, bytes: json.length });
   }
 
   /** @throws TercetError `invalid_selector` */

@@ -12,7 +12,7 @@ import { ask } from './single-leader-cluster.ts';
 const harness = openHarness();
 afterAll(() => harness.close());
 
-const feeds = 1_200;
+const feeds = 2_000;
 
 async function openFeeds(port: number): Promise<Socket[]> {
   const open = async () => {
@@ -27,7 +27,7 @@ async function openFeeds(port: number): Promise<Socket[]> {
 }
 
 // skip: the probe reads the processor time of a thread from /proc.
-describe.skipIf(probeMissing)('Feeds whose clients all vanish at once', () => {
+describe.skipIf(probeMissing)('Feeds whose clients all vanish at once', { timeout: 60_000 }, () => {
   it.each(['destroy', 'resetAndDestroy'] as const)('leave the main thread free, and end: %s', async (way) => {
     const probe = await openMainThreadProbe(harness);
     const node = await harness.startNode({ environment: probe.environment });

@@ -155,7 +155,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'query/mango',
     'http/documents',
   ],
-  'http/views': ['document', 'database', 'services', 'http/input', 'http/mango'],
+  'http/views': ['document', 'runtime', 'database', 'services', 'http/input', 'http/mango'],
   'http/devices': [
     'document',
     'runtime',
@@ -181,7 +181,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/documents',
     'http/views',
   ],
-  'http/server': ['services', 'peers', 'http/exchange'],
+  'http/server': ['runtime', 'services', 'peers', 'http/exchange'],
   http: [
     'runtime',
     'services',

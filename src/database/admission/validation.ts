@@ -62,6 +62,9 @@ export type Judge = (
   author?: Author,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
+/** Shorter lists of writes reach their turn without a pause, and so in the order in which they came. */
+const sortedAtOnce = 4_096;
+
 export interface ValidationContext extends ReadContext {
   readonly name: string;
   readonly judge?: Judge | undefined;
@@ -124,14 +127,20 @@ export class Validation {
 
   /** Returns outcomes in the order of the writes. */
   async write<Write extends AnyWrite>(
-    writes: readonly Write[],
+    writes: Iterable<Write>,
     way: JudgedWay<Write>,
   ): Promise<EditOutcome[]> {
-    const outcomes: EditOutcome[] = new Array(writes.length);
-    const placed = writes.map((write, place) => ({ write, place }));
     // As in CouchDB, the functions that were in force when the request came judge its documents. Design documents in the
     // same request do not count yet, so they are written last.
-    const [designs, others] = [placed.filter(isOfDesign), placed.filter((one) => !isOfDesign(one))];
+    const designs: Placed<Write>[] = [];
+    const others: Placed<Write>[] = [];
+    let count = 0;
+    for (const write of writes) {
+      const placed = { write, place: count++ };
+      (isOfDesign(placed) ? designs : others).push(placed);
+      if (count % sortedAtOnce === 0) await yieldIfDue(`database:${this.#context.name}`);
+    }
+    const outcomes: EditOutcome[] = new Array(count);
     let isBegun = false;
     try {
       for (let left of [others, designs]) {

@@ -94,8 +94,9 @@ export function withStateInTurn(turn: Turn, edit: TextEdit): Uint8Array | undefi
   return doJob({ name: 'withState', input: edit });
 }
 
-export function withStates(edits: readonly DocumentEdit[], states: TextStates): readonly DocumentEdit[] {
-  return edits.map((edit) => ({ ...edit, states }));
+/** Copies each edit only when it is taken, so that the taker can pause within a long list. */
+export function* withStates(edits: readonly DocumentEdit[], states: TextStates): Iterable<DocumentEdit> {
+  for (const edit of edits) yield { ...edit, states };
 }
 
 export function isTextEdit({ always, before, edited }: TextEdit): boolean {

@@ -19,6 +19,8 @@ export const costOf = {
   byte: 1 / 400,
   /** A byte of one side of a merge, for each side. */
   mergedByte: 1 / 6,
+  /** An id is a part of several keys. */
+  idCharacter: 1 / 40,
   /** A revision of a graph that is read and stored, or of a path that arrives. */
   revision: 1,
   /** A revision of a graph that is in memory already and changes once more. */

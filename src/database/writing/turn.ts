@@ -184,7 +184,7 @@ export class Turn {
       const head = record === undefined ? undefined : decodeHead(id, record);
       this.#committed.set(id, head);
       const graphCost = (head?.graph.nodes.length ?? 0) * costOf.revision;
-      this.#cost += graphCost + costOfRecord(head);
+      this.#cost += graphCost + costOfRecord(head) + Math.floor(id.length * costOf.idCharacter);
       this.#dearestRead = Math.max(this.#dearestRead, graphCost);
     }
     return this.#committed.get(id);

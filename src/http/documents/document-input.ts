@@ -18,7 +18,7 @@ import { failure, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { unpacked, unpackingBytes } from '../exchange/body.ts';
+import { documentsDepthMax, parseBody, unpacked, unpackingBytes } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requireSmallRecord, roomOf } from '../exchange/user-room.ts';
@@ -26,7 +26,8 @@ import { asObject } from '../input/json-guard.ts';
 import { flagUnlessFalse } from '../input/query.ts';
 import { documentHooks, requireDocumentWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
-import { longBody } from './long-documents.ts';
+import { requireSmallDefinition } from './definitions.ts';
+import { longBody, type MadeBody } from './long-documents.ts';
 
 /** A parsed document with its final id. */
 export interface IncomingDocument {
@@ -44,7 +45,7 @@ export const storedTogetherBytes = 8_000_000;
  * @param madeBody of a long document (long-documents.ts)
  * @throws TercetError `bad_request`, `doc_validation`, `illegal_docid`, `document_too_large`
  */
-export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uint8Array): ParsedDocument {
+export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: MadeBody): ParsedDocument {
   const { jsonDepthMax, documentBytesMax } = exchange.services.http.limits;
   const documentLimits = {
     depthMax: jsonDepthMax,
@@ -53,6 +54,7 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uin
     takesStamps: exchange.writeOptions.coordinator === 'client',
   };
   if (!exchange.principal.isAdmin && isJsonObject(value)) refuseLongLists(value);
+  if (madeBody instanceof TercetError) throw madeBody;
   const parsed = parseDocument(value, documentLimits, madeBody);
   if (parsed.body.length > documentBytesMax)
     throw failure('document_too_large', parsed.id, { limit: 'documentBytesMax' });
@@ -62,24 +64,30 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Uin
 /**
  * Runs all checks of a write before anything is stored: design documents need a database admin, and a database's hook may
  * refuse or change a document.
+ * @param sent the document as JSON, if the request had it
  */
 export async function admit(
   exchange: Exchange,
   database: Database,
   incoming: IncomingDocument,
-  value: unknown,
+  sent?: unknown,
 ): Promise<IncomingDocument> {
   requireDocumentWrite(exchange, database, incoming.id);
+  const { id, parsed } = incoming;
+  if (!needsAdmission(exchange, database, id)) return incoming;
+  const value = asObject(
+    sent ?? (await parseBody(exchange, Buffer.from(parsed.body), { depthMin: documentsDepthMax })),
+  );
+  requireSmallDefinition(exchange, value);
   const hooks = documentHooks(exchange, database);
   if (hooks === undefined) return incoming;
-  const { id, parsed } = incoming;
   // A hook may look at the previous version of the document.
   await database.readable(id);
   const current = database.read(id);
   const before = current.kind === 'found' ? current.document.body.length : 0;
   requireSmallRecord(exchange, database, { before, bytes: parsed.body.length });
   const edit: JsonObject = {
-    ...asObject(value),
+    ...value,
     _id: id,
     ...(parsed.revision === undefined ? {} : { _rev: parsed.revision }),
     ...(parsed.deleted ? { _deleted: true } : {}),

@@ -19,14 +19,14 @@ it('makes the same body as for a short document, and lets others have their turn
     isMade = true;
   });
   for (; !isMade; turns += 1) await turn();
-  expect(Buffer.compare((await making)!, parsed(document).body)).toBe(0);
+  expect(Buffer.compare((await making) as Uint8Array, parsed(document).body)).toBe(0);
   expect(turns).toBeGreaterThan(5);
 });
 
-it('leaves short documents, and those that are refused, to who parses them', async () => {
+it('leaves short documents to the parser, and gives it the error of a long one to throw', async () => {
   expect(bodyOf({ a: 1 })).toBeUndefined();
   let deep: unknown = 'x'.repeat(300_000);
   for (let depth = 0; depth < depthMax; depth += 1) deep = [deep];
-  expect(await bodyOf({ deep })).toBeUndefined();
+  expect(await bodyOf({ deep })).toMatchObject({ reason: 'The JSON is nested too deeply.' });
   expect(() => parsed({ deep })).toThrow('nested too deeply');
 });

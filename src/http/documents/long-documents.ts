@@ -14,8 +14,11 @@ import type { Exchange } from '../exchange/exchange.ts';
 /** Shorter requests have no long documents. */
 const requestBytesMin = 262_144;
 
+/** The parser throws the error, because it may refuse this document alone and not the whole request. */
+export type MadeBody = Uint8Array | TercetError;
+
 /** Undefined: the parser makes the body of this document itself. */
-export function longBody(exchange: Exchange, value: unknown): Promise<Uint8Array | undefined> | undefined {
+export function longBody(exchange: Exchange, value: unknown): Promise<MadeBody> | undefined {
   const { headers } = exchange.request;
   const isShort =
     Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
@@ -24,10 +27,7 @@ export function longBody(exchange: Exchange, value: unknown): Promise<Uint8Array
 }
 
 /** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
-async function makeBody(
-  { services, tenant }: Exchange,
-  document: JsonObject,
-): Promise<Uint8Array | undefined> {
+async function makeBody({ services, tenant }: Exchange, document: JsonObject): Promise<MadeBody> {
   const { documentBytesMax, jsonDepthMax } = services.http.limits;
   const pieces: Uint8Array[] = [];
   let length = 0;
@@ -39,8 +39,7 @@ async function makeBody(
       await yieldIfDue(tenant);
     }
   } catch (cause) {
-    // The parser reports errors of the document, because it may refuse this document alone and not the whole request.
-    if (cause instanceof TercetError) return undefined;
+    if (cause instanceof TercetError) return cause;
     throw cause;
   }
   const body = await joinInTurns(pieces);

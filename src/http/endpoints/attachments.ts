@@ -191,8 +191,7 @@ async function admitChange(
   database: Database,
   { id, document, base }: Change,
 ): Promise<void> {
-  const value = document === undefined ? {} : JSON.parse(Buffer.from(document.body).toString('utf8'));
-  await admit(exchange, database, { id, parsed: parsedChange(id, document, base) }, value);
+  await admit(exchange, database, { id, parsed: parsedChange(id, document, base) });
 }
 
 async function saveChange(

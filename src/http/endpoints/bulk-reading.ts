@@ -26,7 +26,7 @@ import { readJsonObject, tooManyDocuments } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { asObject, member, short } from '../input/json-guard.ts';
 import { flag } from '../input/query.ts';
 import { fetchMissing } from '../request/roaming.ts';
 import { documentView } from './document-reading.ts';
@@ -84,8 +84,8 @@ function partsKind(exchange: Exchange): 'mixed' | 'related' | undefined {
 
 function parseWanted(exchange: Exchange, item: unknown): Wanted {
   const object = asObject(item, 'Each of `docs` must be a JSON object.');
-  const id = member(object, 'id');
-  const revision = member(object, 'rev');
+  const id = short(member(object, 'id'));
+  const revision = short(member(object, 'rev'));
   const since = member(object, 'atts_since');
   if (typeof id !== 'string') throw failure('bad_request', 'Each of `docs` needs an `id`, a string.');
   if (revision !== undefined && typeof revision !== 'string')

@@ -24,14 +24,15 @@ import {
   storeAttachments,
   storedTogetherBytes,
 } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
+import { longBody, type MadeBody } from '../documents/long-documents.ts';
 import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType, tooManyDocuments } from '../exchange/body.ts';
 import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { errorRow, sendBytes, sendJson } from '../exchange/respond.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { errorRow } from '../exchange/respond.ts';
+import { sendList } from '../exchange/streamed-answer.ts';
+import { asObject, member, short } from '../input/json-guard.ts';
 import { requireReplicatedWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import { applyLocal, type LocalWrite, parseLocal } from './local-documents.ts';
@@ -90,8 +91,9 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     if (turn !== undefined) await turn;
   }
   if (newEdits && member(body, 'all_or_nothing') === true) {
-    sendJson(exchange, 417, rows.map(notTogether));
-    return;
+    return sendList(exchange, { status: 417, around: ['[', ']'] }, rows, (row) =>
+      JSON.stringify(notTogether(row)),
+    );
   }
   const results = await writeRows(exchange, database, { rows, newEdits }, device);
   for (const result of results)
@@ -99,13 +101,9 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
       countRefusal(exchange.shared.counters, result.error.limit);
   const hasFailed = !newEdits && results.some((result) => result.kind === 'failed');
   const named = hasFailed ? revisionsNamed(documents) : undefined;
-  const shown: string[] = [];
-  for (const result of results) {
-    shown.push(JSON.stringify(resultRow(result, named?.get(result.id))));
-    const turn = yieldIfDue(exchange.tenant);
-    if (turn !== undefined) await turn;
-  }
-  sendBytes(exchange, 201, 'application/json', Buffer.from(`[${shown.join(',')}]\n`));
+  await sendList(exchange, { status: 201, around: ['[', ']'] }, results, (result) =>
+    JSON.stringify(resultRow(result, named?.get(result.id))),
+  );
 }
 
 /** The answer that CouchDB gives to `all_or_nothing`: nothing was written. */
@@ -150,7 +148,7 @@ async function writeRows(
 /** A document of the request, with its canonical body if that was made already. */
 interface Arrived {
   readonly value: unknown;
-  readonly madeBody: Uint8Array | undefined;
+  readonly madeBody: MadeBody | undefined;
 }
 
 function parseRow(exchange: Exchange, { value, madeBody }: Arrived, place: number): Row {
@@ -179,10 +177,10 @@ function parseEdit(exchange: Exchange, arrived: Arrived, place: number): Row {
 /** A replicated document that breaks a rule fails alone: its sender cannot mend it, and the others must not wait for it. */
 function parseReplicated(exchange: Exchange, arrived: Arrived): Row {
   const object = asObject(arrived.value, 'Document must be a JSON object');
-  const id = member(object, '_id');
+  // The row of a refused document repeats these two.
+  const [id, revision] = short([member(object, '_id'), member(object, '_rev')]);
   // No replicator sends a document without a revision: it is an edit that was meant for `new_edits=true`.
-  if (member(object, '_rev') === undefined && member(object, '_revisions') === undefined)
-    throw revisionMissing();
+  if (revision === undefined && member(object, '_revisions') === undefined) throw revisionMissing();
   try {
     const row = parseRow(exchange, arrived, 0);
     if (row.kind === 'document' && row.incoming.parsed.revision === undefined) throw revisionMissing();

@@ -2,8 +2,6 @@
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
-import { withFields } from '../../document/json/field-paths.ts';
-import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
@@ -15,19 +13,15 @@ import {
 } from '../documents/document-answer.ts';
 import { hasBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { changesFilter, shownFields } from '../feeds/changes-filter.ts';
+import { changesFilter, type Filtering } from '../feeds/changes-filter.ts';
 import { type Feed, startFeed } from '../feeds/feed.ts';
-import { asObject } from '../input/json-guard.ts';
+import { shortBeside } from '../input/json-guard.ts';
 import { count, flag, type Query, queryOfBody, queryWith } from '../input/query.ts';
-
-/** Members of a POST body that are not parameters. */
-const notParameters: ReadonlySet<string> = new Set(['selector', 'fields']);
 
 interface RowView {
   readonly includeDocuments: boolean;
   readonly document: DocumentView;
-  /** Members of documents that the answer shows. Undefined: all of them. */
-  readonly fields: readonly (readonly string[])[] | undefined;
+  readonly shown: Filtering['shown'];
   /** Only the first of this many rows carries its sequence. */
   readonly sequenceInterval: number;
 }
@@ -35,8 +29,8 @@ interface RowView {
 export async function changes(exchange: Exchange, database: Database): Promise<void> {
   const body = hasBody(exchange.request) && exchange.method === 'POST' ? await readJsonObject(exchange) : {};
   const query = mergedQuery(exchange.query, body);
-  const filter = await changesFilter(exchange, database, { query, body });
-  const view = { ...rowView(query), fields: shownFields(query, body) };
+  const { filter, shown } = await changesFilter(exchange, database, { query, body });
+  const view = { ...rowView(query), shown };
   const wanted = wantedChanges(query, filter, view);
   const feed = startFeed(exchange, query);
   if (feed === undefined) return;
@@ -95,7 +89,7 @@ async function sendRows(
   return { last, pending };
 }
 
-/** Synchronous unless the row carries attachments: most feeds are long, and most rows small. */
+/** Synchronous unless the row carries attachments or chosen fields: most feeds are long, and most rows small. */
 function sendRow(sending: Sending, row: ChangeRow, number: number): Promise<void> | undefined {
   const { feed, view } = sending;
   const { answer } = feed;
@@ -116,12 +110,9 @@ function sendRow(sending: Sending, row: ChangeRow, number: number): Promise<void
     answer.text('null');
     return close() as undefined;
   }
-  if (view.fields !== undefined) {
-    const document = asObject(
-      readJsonText(renderForReader(sending.exchange, sending.database, row.document)),
-    );
-    answer.text(writeJsonText(withFields(document, view.fields)));
-    return close() as undefined;
+  if (view.shown !== undefined) {
+    const shown = view.shown(renderForReader(sending.exchange, sending.database, row.document));
+    return shown.then((text) => answer.text(text)).then(close);
   }
   const pending = writeDocument(sending.exchange, sending.database, answer, row.document, view.document);
   return pending === undefined ? (close() as undefined) : pending.then(close);
@@ -134,20 +125,14 @@ function rowHead(row: ChangeRow, sequence: string | null): string {
   return `{"seq":${seq},"id":${JSON.stringify(row.id)},"changes":[${revisions}]${deleted}`;
 }
 
-/**
- * Parameters of the URL win over those of the body, except `doc_ids`, which may be too long for a URL. Names are converted to
- * lower case.
- */
+/** Parameters of the URL win over those of the body. Their names are converted to lower case. */
 function mergedQuery(inUrl: Query, body: JsonObject): Query {
   const query = new Map([...inUrl].map(([name, value]) => [name.toLowerCase(), value]));
-  const parameters = Object.entries(body).filter(([name]) => !notParameters.has(name));
-  if (parameters.length === 0) return query;
-  const inBody = queryOfBody(Object.fromEntries(parameters));
-  const ids = inBody.get('doc_ids');
-  return queryWith(inBody, ids === undefined ? query : new Map([...query, ['doc_ids', ids]]));
+  const { fields: _fields, ...parameters } = shortBeside(body, ['selector', 'doc_ids']);
+  return queryWith(queryOfBody(parameters), query);
 }
 
-function rowView(query: Query): Omit<RowView, 'fields'> {
+function rowView(query: Query): Omit<RowView, 'shown'> {
   const sequenceInterval = count(query, 'seq_interval') ?? 1;
   if (sequenceInterval === 0) throw failure('bad_request', '`seq_interval` must be a whole number above 0.');
   return {

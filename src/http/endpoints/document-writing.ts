@@ -2,16 +2,15 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision, EditOutcome } from '../../database/model.ts';
+import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { readJsonText } from '../../document/json/json-text.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
 import { requireDesign } from '../documents/design-document.ts';
-import { renderForReader, requireReader } from '../documents/document-answer.ts';
+import { requireReader } from '../documents/document-answer.ts';
 import {
   admit,
   baseRevision,
@@ -30,7 +29,7 @@ import {
   storeAttachments,
   writtenRevision,
 } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
+import { longBody, type MadeBody } from '../documents/long-documents.ts';
 import { writeEdits } from '../documents/repeated-writes.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
@@ -87,7 +86,7 @@ async function admitPut(
 function parseNamed(
   exchange: Exchange,
   id: string,
-  { value, madeBody }: { readonly value: JsonObject; readonly madeBody: Uint8Array | undefined },
+  { value, madeBody }: { readonly value: JsonObject; readonly madeBody: MadeBody | undefined },
 ): IncomingDocument {
   try {
     const parsed = parseIncoming(exchange, value, madeBody);
@@ -260,17 +259,14 @@ export async function copyDocument(
   const source = database.read(target.id, named === undefined ? {} : { revision: revisionParameter(named) });
   if (source.kind !== 'found') throw failure('not_found', source.kind);
   const { body, attachments } = source.document;
-  const value = bodyForReader(exchange, database, source.document);
-  if (destination.id.startsWith('_local/')) {
-    return copyToLocal(exchange, database, { value, destination });
-  }
+  if (destination.id.startsWith('_local/')) return copyToLocal(exchange, database, { body, destination });
   const base = destination.rev === undefined ? undefined : revisionParameter(destination.rev);
   const parsed: ParsedDocument = {
     ...parseIncoming(exchange, { _id: destination.id }),
     revision: base,
     body,
   };
-  const settled = await admit(exchange, database, { id: destination.id, parsed }, value);
+  const settled = await admit(exchange, database, { id: destination.id, parsed });
   await requireDesign(exchange, settled);
   const copies = attachments.map(({ name, contentType, blob, digest, length }) => {
     return { kind: 'stored', name, contentType, blob: { blob, digest, length } } as const;
@@ -283,18 +279,12 @@ export async function copyDocument(
 async function copyToLocal(
   exchange: Exchange,
   database: Database,
-  { value, destination }: { readonly value: JsonObject; readonly destination: Destination },
+  { body, destination }: { readonly body: Uint8Array; readonly destination: Destination },
 ): Promise<void> {
   const { id, rev: named } = destination;
-  const write = parseLocal(exchange, { ...value, _id: id, ...(named !== undefined && { _rev: named }) });
+  const write = parseLocal(exchange, { _id: id, _rev: named }, body);
   const rev = await applyLocal(exchange, database, write);
   sendJson(exchange, 201, { ok: true, id, rev }, ['ETag', `"${rev}"`]);
-}
-
-/** The body to copy, limited to the parts that the user may see. @throws TercetError when a hook hides the document */
-function bodyForReader(exchange: Exchange, database: Database, document: DocumentRevision): JsonObject {
-  const shown = asObject(readJsonText(renderForReader(exchange, database, document)));
-  return Object.fromEntries(Object.entries(shown).filter(([name]) => !name.startsWith('_')));
 }
 
 interface Destination {

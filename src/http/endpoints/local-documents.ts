@@ -11,7 +11,7 @@ import { namesInOrder } from '../../document/json/json-reader.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { parseIncoming } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
+import { longBody, type MadeBody } from '../documents/long-documents.ts';
 import { readJson } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -87,7 +87,7 @@ export async function deleteLocalDocument(
 export function parseLocal(
   exchange: Exchange,
   object: JsonObject,
-  madeBody?: Uint8Array,
+  madeBody?: MadeBody,
   id = member(object, '_id'),
 ): LocalWrite {
   const named = localRevision(member(object, '_rev'));

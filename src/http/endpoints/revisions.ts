@@ -8,19 +8,20 @@ import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes } from '../exchange/respond.ts';
+import { sendList } from '../exchange/streamed-answer.ts';
+import { short } from '../input/json-guard.ts';
 import { revisionLists } from './settings.ts';
 
 export async function revisionsDifference(exchange: Exchange, database: Database): Promise<void> {
   const members = await differences(exchange, database, ({ missing, possibleAncestors }) =>
     possibleAncestors.length === 0 ? { missing } : { missing, possible_ancestors: possibleAncestors },
   );
-  sendBytes(exchange, 200, 'application/json', Buffer.from(`{${members}}\n`));
+  await sendList(exchange, { around: ['{', '}'] }, members, String);
 }
 
 export async function missingRevisions(exchange: Exchange, database: Database): Promise<void> {
   const members = await differences(exchange, database, ({ missing }) => missing);
-  sendBytes(exchange, 200, 'application/json', Buffer.from(`{"missing_revs":{${members}}}\n`));
+  await sendList(exchange, { around: ['{"missing_revs":{', '}}'] }, members, String);
 }
 
 /** The members of the answer as text, written one by one: an object with 100,000 members takes long to build and to write. */
@@ -28,9 +29,11 @@ async function differences(
   exchange: Exchange,
   database: Database,
   shown: (difference: RevisionDifference) => unknown,
-): Promise<string> {
+): Promise<readonly string[]> {
   const body = await readJsonObject(exchange);
   const { comparedRevisionsMax } = limits;
+  // The revisions of one document are compared in one step.
+  const ofDocumentMax = exchange.principal.isAdmin ? comparedRevisionsMax : limits.clusterRevisionsMax;
   const members: string[] = [];
   let count = 0;
   for (const id of namesInOrder(body)) {
@@ -40,11 +43,11 @@ async function differences(
       const reason = `The request names more than ${comparedRevisionsMax} revisions.`;
       throw failure('too_large', reason, { limit: 'comparedRevisionsMax' });
     }
-    const wanted = revisionLists({ [id]: revisions }, comparedRevisionsMax);
+    const wanted = revisionLists({ [short(id)]: revisions }, ofDocumentMax);
     const found = database.revisionsDifference(wanted, { waysBack: true }).get(id);
     if (found !== undefined) members.push(`${JSON.stringify(id)}:${JSON.stringify(shown(found))}`);
     const turn = yieldIfDue(exchange.tenant);
     if (turn !== undefined) await turn;
   }
-  return members.join(',');
+  return members;
 }

@@ -4,10 +4,12 @@ import { isPublic } from '../../access/database-security.ts';
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
 import { writeJsonText } from '../../document/json/json-text.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { nearest } from '../../nearest-name.ts';
 import type { JsonObject } from '../../services/services.ts';
+import { requireSmallDefinition } from '../documents/definitions.ts';
 import { revisionParameter } from '../documents/document-input.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -24,8 +26,10 @@ export function showSecurity(exchange: Exchange, database: Database): void {
 }
 
 export async function setSecurity(exchange: Exchange, database: Database): Promise<void> {
-  const security = parseSecurity(await readJsonObject(exchange));
-  const bytesOf = (object: SecurityObject) => Buffer.byteLength(JSON.stringify(object));
+  const body = await readJsonObject(exchange);
+  requireSmallDefinition(exchange, body, namesInOrder);
+  const security = parseSecurity(body);
+  const bytesOf = (object: SecurityObject) => Buffer.byteLength(writeJsonText(object));
   requireSmallRecord(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
   await database.setSecurity(security);
   sendJson(exchange, 200, { ok: true });

@@ -22,7 +22,7 @@ import { firstPosition, positionText, resumedPosition, type SyncPosition } from 
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { StreamedAnswer } from '../exchange/streamed-answer.ts';
-import { member } from '../input/json-guard.ts';
+import { member, short, shortBeside } from '../input/json-guard.ts';
 import { instanceStartTime } from '../request/database-instance.ts';
 
 const idsMax = 1_000;
@@ -43,7 +43,7 @@ interface Sending {
 
 export async function sync(exchange: Exchange, database: Database): Promise<void> {
   const body = await readJsonObject(exchange);
-  requireDeviceUser(exchange, body);
+  requireDeviceUser(exchange, shortBeside(body, ['ids', 'selector']));
   const ids = parseIds(member(body, 'ids') ?? []);
   const selector = member(body, 'selector');
   const isWanted = await wantedBy(exchange, selector);
@@ -116,6 +116,7 @@ function ruleOf({ services }: Exchange, database: Database): SyncOpening['rule']
 }
 
 function parseIds(ids: unknown): readonly string[] {
-  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string')) return ids;
+  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string'))
+    return ids.map(short);
   throw failure('bad_request', `\`ids\` must be a list of at most ${idsMax} ids.`);
 }

@@ -6,6 +6,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
 import type { Transaction } from '../../database/writing/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
@@ -26,7 +27,7 @@ import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { asObject, member, short } from '../input/json-guard.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 
 export async function transact(exchange: Exchange, database: Database): Promise<void> {
@@ -52,11 +53,11 @@ export async function transact(exchange: Exchange, database: Database): Promise<
 
 async function transactionOf(exchange: Exchange, database: Database, body: JsonObject): Promise<Transaction> {
   // With a misspelt `reads`, the documents would be written without their condition.
-  const stranger = Object.keys(body).find((name) => name !== 'reads' && name !== 'docs');
+  const stranger = namesInOrder(body).find((name) => name !== 'reads' && name !== 'docs');
   if (stranger !== undefined)
     throw failure(
       'bad_request',
-      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(stranger)}.`,
+      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(short(stranger))}.`,
     );
   const reads = parseReads(member(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
@@ -69,13 +70,13 @@ async function transactionOf(exchange: Exchange, database: Database, body: JsonO
 
 function parseReads(value: unknown): Transaction['reads'] {
   const form = '`reads` must be an object with a revision, or null, for each id.';
-  const entries = Object.entries(asObject(value, form));
-  if (entries.length > limits.transactionReadsMax)
+  const reads = asObject(value, form);
+  if (namesInOrder(reads).length > limits.transactionReadsMax)
     throw failure('too_large', `A transaction reads at most ${limits.transactionReadsMax} documents.`, {
       limit: 'transactionReadsMax',
     });
   return new Map(
-    entries.map(([id, revision]) => {
+    Object.entries(reads).map(([id, revision]) => {
       requireOrdinary(id);
       if (revision !== null && typeof revision !== 'string') throw failure('bad_request', form);
       return [id, revision === null ? undefined : revisionParameter(revision)];

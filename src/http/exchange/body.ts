@@ -168,10 +168,11 @@ function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeig
   const { parsedMemory } = exchange.shared;
   const { documentBytesMax } = exchange.services.http.limits;
   // The widest object outside of documents is the body of `_revs_diff`.
-  const membersMax = Math.max(
-    limits.comparedRevisionsMax,
-    hasDocuments ? documentBytesMax / memberBytesMin : 0,
-  );
+  const [limit, membersMax] = !hasDocuments
+    ? ['comparedRevisionsMax', limits.comparedRevisionsMax]
+    : exchange.principal.isAdmin
+      ? ['documentBytesMax', Math.max(limits.objectMembersMax, documentBytesMax / memberBytesMin)]
+      : ['objectMembersMax', limits.objectMembersMax];
   let share: BodyShare | undefined;
   exchange.whenOver(() => share?.release());
   return ({ bytes, members }) => {
@@ -182,10 +183,8 @@ function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeig
         '(parsedMemoryBytesMax). Send fewer at once.';
       throw failure('too_large', reason, { limit: 'parsedMemoryBytesMax' });
     }
-    if (members > membersMax) {
-      const limit = hasDocuments ? 'documentBytesMax' : 'comparedRevisionsMax';
+    if (members > membersMax)
       throw failure('too_large', `An object of the request has too many members (${limit}).`, { limit });
-    }
     share?.release();
     share = parsedMemory.take(bytes, limitedTenant(exchange));
   };

@@ -1,13 +1,11 @@
 /** The parameters of a list, from the URL and, for a POST, from its body. */
 
 import { limits } from '../../config.ts';
-import { isLong } from '../../document/json/canonical-json.ts';
 import { withPlainNumbers } from '../../document/json/exact-number.ts';
-import { namesInOrder } from '../../document/json/json-reader.ts';
 import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { asObject, member, short, shortBeside } from '../input/json-guard.ts';
 import { type Query, queryOfBody, queryWith, queryWithKeys } from '../input/query.ts';
 import { hasBody, readJsonObject } from './body.ts';
 import type { Exchange } from './exchange.ts';
@@ -51,10 +49,8 @@ async function parametersOf(
   body: JsonObject,
 ): Promise<{ readonly query: Query; readonly keys?: readonly unknown[] }> {
   const sent = member(body, 'keys');
-  if (!Array.isArray(sent)) return { query: queryOfBody(short(body)) };
-  // The names are checked first, because copying very many members takes long.
-  short(namesInOrder(body));
-  const query = queryOfBody(short({ ...body, keys: null }));
+  if (!Array.isArray(sent)) return { query: queryOfBody(shortBeside(body, [])) };
+  const query = queryOfBody(shortBeside(body, ['keys']));
   const keys: unknown[] = [];
   // One key beyond the limit is enough for the list to refuse them.
   for (const key of sent.slice(0, limits.bulkDocumentsMax + 1)) {
@@ -63,11 +59,4 @@ async function parametersOf(
     if (turn !== undefined) await turn;
   }
   return { query, keys };
-}
-
-/** @throws TercetError `too_large` */
-function short<Value>(value: Value): Value {
-  if (!isLong(value, limits.parameterBytesMax)) return value;
-  const reason = `A key or the other parameters have more than ${limits.parameterBytesMax} bytes (parameterBytesMax).`;
-  throw failure('too_large', reason, { limit: 'parameterBytesMax' });
 }

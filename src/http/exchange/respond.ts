@@ -20,6 +20,9 @@ const bodiless: ReadonlySet<number> = new Set([204, 304]);
 /** A header of every refusal by a node that does not lead. */
 export const leaderHeader = 'Tercet-Leader';
 
+/** A reason may quote a part of the request, which can have megabytes. */
+const reasonLengthMax = 65_536;
+
 const jsonType = 'application/json';
 
 /** Names and values in turn, a form that `writeHead` accepts without building an object. */
@@ -163,7 +166,7 @@ function writeOutcome(error: TercetError): WriteOutcome {
 
 /** The row for a failed item inside a larger answer. */
 export function errorRow(error: TercetError): { error: string; reason: string } {
-  return { error: error.error, reason: error.reason };
+  return { error: error.error, reason: error.reason.slice(0, reasonLengthMax) };
 }
 
 /** Any other error is a defect of the program: it is logged here, and the client does not see its details. */

@@ -40,6 +40,26 @@ export function startStream(exchange: Exchange, settings: StreamSettings = {}): 
   return undefined;
 }
 
+/** Sends items with commas between them, in time slices. */
+export async function sendList<Item>(
+  exchange: Exchange,
+  {
+    around,
+    status = 200,
+  }: { readonly around: readonly [before: string, after: string]; readonly status?: number },
+  items: readonly Item[],
+  textOf: (item: Item) => string,
+): Promise<void> {
+  const answer = new StreamedAnswer(exchange, { status });
+  answer.text(around[0]);
+  for (const [place, item] of items.entries()) {
+    answer.text(place === 0 ? textOf(item) : `,${textOf(item)}`);
+    if (answer.isFull) await answer.flush();
+  }
+  answer.text(`${around[1]}\n`);
+  answer.end();
+}
+
 export class StreamedAnswer {
   readonly #exchange: Exchange;
   readonly #settings: StreamSettings;

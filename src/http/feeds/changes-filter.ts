@@ -7,34 +7,47 @@ import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { failure } from '../../errors.ts';
+import { runInSlices } from '../../runtime/time-slices.ts';
+import type { FieldPaths } from '../../selectors/selector-work.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { type FilterWish, filterWish } from '../../services/functions.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { json, type Query } from '../input/query.ts';
+import { asObject, member, short } from '../input/json-guard.ts';
+import { json, type Query, queryOfBody, queryWith } from '../input/query.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 
+export interface Filtering {
+  readonly filter?: ChangesFilter;
+  /** Leaves only the `fields` that are named beside a selector. Undefined: documents are shown whole. */
+  readonly shown?: (json: Uint8Array) => Promise<string>;
+}
+
 /** @throws TercetError for filters that do not exist */
-export function changesFilter(
+export async function changesFilter(
   exchange: Exchange,
   database: Database,
   { query, body }: { readonly query: Query; readonly body: JsonObject },
-): ChangesFilter | undefined | Promise<ChangesFilter> {
+): Promise<Filtering> {
   const name = query.get('filter');
   switch (name) {
     case undefined:
     case '':
-      return undefined;
-    case '_doc_ids':
-      return idsFilter(json(query, 'doc_ids'));
+      return {};
+    case '_doc_ids': {
+      // The list in the body wins, because it may be too long for a URL.
+      const ids = member(body, 'doc_ids') ?? json(query, 'doc_ids');
+      return { filter: { kind: 'ids', ids: await runInSlices(exchange.tenant, setOf(ids)) } };
+    }
     case '_design':
-      return { kind: 'design' };
+      return { filter: { kind: 'design' } };
     case '_selector':
       return selectorFilter(exchange, body);
-    default:
-      return functionFilter(exchange, database, { wish: filterWish(name, query.get('view')), body });
+    default: {
+      const wish = filterWish(name, query.get('view'));
+      return { filter: await functionFilter(exchange, database, { wish, body: short(body) }) };
+    }
   }
 }
 
@@ -49,7 +62,7 @@ async function functionFilter(
     method,
     path: segments,
     rawPath: incoming.url ?? '',
-    query,
+    query: queryWith(query, queryOfBody({ doc_ids: member(body, 'doc_ids') })),
     headers: shownHeaders(incoming.headers),
     body: method === 'POST' ? JSON.stringify(body) : undefined,
     peer: incoming.socket.remoteAddress ?? '',
@@ -71,32 +84,33 @@ function shownHeaders(headers: Exchange['request']['headers']): Readonly<Record<
   );
 }
 
-function idsFilter(ids: unknown): ChangesFilter {
+function* setOf(ids: unknown): Generator<void, ReadonlySet<string>> {
+  if (Array.isArray(ids) && ids.length > limits.bulkDocumentsMax)
+    throw failure('bad_request', '`doc_ids` has too many items.', { limit: 'bulkDocumentsMax' });
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string')) {
     throw failure('bad_request', '`doc_ids` filter parameter is not a list of doc ids.');
   }
-  if (ids.length > limits.bulkDocumentsMax)
-    throw failure('bad_request', '`doc_ids` has too many items.', { limit: 'bulkDocumentsMax' });
-  return { kind: 'ids', ids: new Set(ids) };
+  const set = new Set<string>();
+  for (const id of ids) {
+    if (id.length <= limits.documentIdBytesMax) set.add(id);
+    yield;
+  }
+  return set;
 }
 
-async function selectorFilter({ tenant }: Exchange, body: JsonObject): Promise<ChangesFilter> {
+async function selectorFilter({ tenant }: Exchange, body: JsonObject): Promise<Filtering> {
   const selector = asObject(member(body, 'selector'), 'Selector error: expected a JSON object');
   const shared = await SharedSelector.compile(tenant, selector);
-  // A selector may name underscore members too, so it sees the document as clients do.
+  const paths = fieldPaths(member(body, 'fields') ?? []);
   return {
-    kind: 'matcher',
-    matches: (document) => shared.matches(renderDocument(document)),
+    // A selector may name underscore members too, so it sees the document as clients do.
+    filter: { kind: 'matcher', matches: (document) => shared.matches(renderDocument(document)) },
+    ...(paths.length > 0 && { shown: (document) => shared.shown(document, paths) }),
   };
 }
 
-/**
- * The members of documents that are shown, from `fields` beside a selector. Undefined: all of them.
- * @throws TercetError `bad_request`
- */
-export function shownFields(query: Query, body: JsonObject): readonly (readonly string[])[] | undefined {
-  const fields = member(body, 'fields') ?? undefined;
-  if (query.get('filter') !== '_selector' || fields === undefined) return undefined;
+/** @throws TercetError `bad_request` */
+function fieldPaths(fields: unknown): FieldPaths {
   if (!Array.isArray(fields) || !fields.every((field) => typeof field === 'string')) {
     throw failure('bad_request', 'Selector error: fields must be JSON array');
   }
@@ -104,5 +118,5 @@ export function shownFields(query: Query, body: JsonObject): readonly (readonly 
     const reason = `Selector error: fields has more than ${limits.shownFieldsMax} names (shownFieldsMax)`;
     throw failure('bad_request', reason, { limit: 'shownFieldsMax' });
   }
-  return fields.length === 0 ? undefined : fields.map(parseFieldPath);
+  return fields.map(parseFieldPath);
 }

@@ -1,7 +1,9 @@
 /** Parses JSON from requests. An error names the cause and the place, in CouchDB's shape. */
 
 import { isUtf8 } from 'node:buffer';
-import { JsonFault } from '../../document/json/json-reader.ts';
+import { limits } from '../../config.ts';
+import { isLong } from '../../document/json/canonical-json.ts';
+import { JsonFault, namesInOrder } from '../../document/json/json-reader.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { decodeParts, EncodingFault, isWide, otherEncoding } from '../../document/text/text-encoding.ts';
@@ -12,6 +14,8 @@ import type { JsonObject } from '../../services/services.ts';
 import { type JsonWeight, weighJson } from './json-weight.ts';
 import { partBytes, readLongJson } from './long-json.ts';
 
+/** No endpoint knows a tenth as many. */
+const parametersMax = 1_000;
 const byteOrderMark = Buffer.from('\ufeff');
 
 /**
@@ -94,4 +98,21 @@ export function asObject(value: unknown, reason = 'Request body must be a JSON o
 /** An own member of the object: `__proto__` and inherited names get no special treatment. */
 export function member(object: JsonObject, name: string): unknown {
   return Object.hasOwn(object, name) ? object[name] : undefined;
+}
+
+/** A value that is short enough to be looked at, copied and shown in one step. @throws TercetError `too_large` */
+export function short<Value>(value: Value): Value {
+  if (!isLong(value, limits.parameterBytesMax)) return value;
+  const reason = `A key or the other parameters have more than ${limits.parameterBytesMax} bytes (parameterBytesMax).`;
+  throw failure('too_large', reason, { limit: 'parameterBytesMax' });
+}
+
+/** The parameters in a body, without its `long` members, which have limits of their own. @throws as {@link short} */
+export function shortBeside(body: JsonObject, long: readonly string[]): JsonObject {
+  const names = namesInOrder(body);
+  if (names.length > parametersMax)
+    throw failure('too_large', `The request has more than ${parametersMax} parameters.`);
+  return short(
+    Object.fromEntries(names.flatMap((name) => (long.includes(name) ? [] : [[name, body[name]]]))),
+  );
 }

@@ -8,11 +8,11 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { chosenPlan, creation } from './chosen-plan.ts';
 import { type FindRequest, readFindRequest } from './find-request.ts';
-import { indexesOf, type StoredIndex, shownDocuments, shownIndex } from './index-documents.ts';
+import { indexesFor, type StoredIndex, shownDocuments, shownIndex } from './index-documents.ts';
 
 export async function explain(exchange: Exchange, database: Database): Promise<void> {
   const request = await readFindRequest(exchange);
-  const indexes = await indexesOf(database);
+  const indexes = await indexesFor(exchange, database);
   const plan = await planOrNone(database, request, indexes);
   const { wanted } = request;
   const { sort, useIndex } = wanted;

@@ -9,13 +9,12 @@ import type { Order } from '../../selectors/selector-work.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import { member } from '../input/json-guard.ts';
+import { member, shortBeside } from '../input/json-guard.ts';
 import { type Bookmark, parseBookmark } from './bookmark.ts';
 import { booleanMember, numberMember, required, requireKnown, shown, sortSpec } from './request-members.ts';
 
 const limitDefault = 25;
 const members = [
-  'selector',
   'use_index',
   'bookmark',
   'limit',
@@ -57,7 +56,7 @@ export interface FindRequest {
 export async function readFindRequest(exchange: Exchange): Promise<FindRequest> {
   const body = await readJsonObject(exchange);
   const selector = required(body, 'selector');
-  requireKnown(body, members);
+  requireKnown(shortBeside(body, ['selector']), members);
   if (!isJsonObject(selector)) {
     throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${shown(selector)}`);
   }

@@ -1,19 +1,17 @@
 /** `_find`: documents that match a selector, a page at a time. */
 
 import type { Database } from '../../database/database.ts';
-import { parseFieldPath, withFields } from '../../document/json/field-paths.ts';
-import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
+import { parseFieldPath } from '../../document/json/field-paths.ts';
 import type { Plan } from '../../query/mango/planner.ts';
 import { renderForReader } from '../documents/document-answer.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Headers } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { asObject } from '../input/json-guard.ts';
 import { type Bookmark, bookmarkText } from './bookmark.ts';
 import { chosenPlan, missingCreations, shownName, usesNamed } from './chosen-plan.ts';
 import { type FindRequest, readFindRequest } from './find-request.ts';
 import { type FindCounts, type Finding, findDocuments } from './found-documents.ts';
-import { indexesOf } from './index-documents.ts';
+import { indexesFor } from './index-documents.ts';
 
 /** Above this number of documents read for each result, CouchDB adds a warning. */
 const readForEachMax = 10;
@@ -22,7 +20,7 @@ const headerLengthMax = 1_000;
 
 export async function find(exchange: Exchange, database: Database): Promise<void> {
   const request = await readFindRequest(exchange);
-  const plan = await chosenPlan(database.name, request, await indexesOf(database));
+  const plan = await chosenPlan(database.name, request, await indexesFor(exchange, database));
   const missing = await missingCreations(database.name, request, plan);
   const answer = startStream(exchange, { headers: missingHeaders(missing) });
   if (answer === undefined) return;
@@ -86,7 +84,7 @@ async function writeDocuments(
     }
     answer.text(results === 0 ? '\n' : ',\n');
     if (paths === undefined) answer.bytes(rendered);
-    else answer.text(writeJsonText(withFields(asObject(readJsonText(rendered)), paths)));
+    else answer.text(await selector.shown(rendered, paths));
     if (answer.isFull) await answer.flush();
     last = bookmark;
     results += 1;

@@ -8,16 +8,17 @@
  * Stored documents have their members sorted by name, so the order of the fields is that in `options`.
  */
 
+import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import { definedOrder } from '../../document/index-definition.ts';
-import { withPlainNumbers } from '../../document/json/exact-number.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors.ts';
 import type { FieldIndex } from '../../query/mango/planner.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import type { DesignIndexes, IndexDefinition } from '../../services/indexes.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { type SortSpec, sortSpec } from './request-members.ts';
 
@@ -64,6 +65,17 @@ export async function indexesOf(database: Database): Promise<readonly StoredInde
   return indexes;
 }
 
+/** The indexes for a request that looks at all of them in one step. @throws TercetError `forbidden` */
+export async function indexesFor(
+  { principal }: Exchange,
+  database: Database,
+): Promise<readonly StoredIndex[]> {
+  const indexes = await indexesOf(database);
+  if (indexes.length <= limits.databaseIndexesMax || principal.isAdmin) return indexes;
+  const reason = `The database has more than ${limits.databaseIndexesMax} indexes (databaseIndexesMax). Delete some.`;
+  throw failure('forbidden', reason, { limit: 'databaseIndexesMax' });
+}
+
 /** The indexes of one design document, as {@link indexesOf} read them last. */
 export function designIndexes(database: Database, design: string): DesignIndexes | undefined {
   return known.get(database)?.designs.get(design)?.definitions;
@@ -74,9 +86,10 @@ function knownDesign(revision: string, indexes: readonly StoredIndex[]): KnownDe
 }
 
 async function readIndexes(database: Database, design: string): Promise<readonly StoredIndex[]> {
+  await yieldIfDue(`database:${database.name}`);
   const outcome = database.read(design);
   if (outcome.kind !== 'found') return [];
-  const body = asObject(withPlainNumbers(JSON.parse(Buffer.from(outcome.document.body).toString())));
+  const body = asObject(JSON.parse(Buffer.from(outcome.document.body).toString()));
   const views = member(body, 'views');
   if (member(body, 'language') !== indexLanguage || !isJsonObject(views)) return [];
   const indexes: StoredIndex[] = [];

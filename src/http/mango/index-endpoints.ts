@@ -7,21 +7,26 @@ import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { normalSelector } from '../../query/mango/normal-selector.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
+import { requireSmallDefinition } from '../documents/definitions.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import { admit, documentEdit, parseIncoming, writtenRevision } from '../documents/document-input.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { errorRow, sendJson } from '../exchange/respond.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { sendList } from '../exchange/streamed-answer.ts';
+import { asObject, member, short } from '../input/json-guard.ts';
 import { count } from '../input/query.ts';
 import { designId } from './find-request.ts';
 import {
   type IndexWish,
+  indexesFor,
   indexesOf,
   indexLanguage,
   type StoredIndex,
@@ -36,10 +41,11 @@ const attemptsMax = 5;
 
 export async function listIndexes(exchange: Exchange, database: Database): Promise<void> {
   if (exchange.segments.length > 2) throw failure('not_found', 'missing');
-  const indexes = [shownDocuments, ...(await indexesOf(database)).map(shownIndex)];
+  const indexes = [shownDocuments, ...(await indexesFor(exchange, database)).map(shownIndex)];
   const skip = count(exchange.query, 'skip') ?? 0;
   const limit = count(exchange.query, 'limit') ?? indexes.length;
-  sendJson(exchange, 200, { total_rows: indexes.length, indexes: indexes.slice(skip, skip + limit) });
+  const around = [`{"total_rows":${indexes.length},"indexes":[`, ']}'] as const;
+  await sendList(exchange, { around }, indexes.slice(skip, skip + limit), JSON.stringify);
 }
 
 export async function postIndex(exchange: Exchange, database: Database): Promise<void> {
@@ -51,6 +57,7 @@ export async function postIndex(exchange: Exchange, database: Database): Promise
 
 async function createIndex(exchange: Exchange, database: Database): Promise<void> {
   const body = await readJsonObject(exchange);
+  requireSmallDefinition(exchange, body, namesInOrder);
   const definition = required(body, 'index');
   requireKnown(body, ['index', 'type', 'name', 'ddoc', 'w', 'partitioned']);
   const type = textMember(body, 'type') ?? 'json';
@@ -131,14 +138,13 @@ function without(views: JsonObject, name: string): JsonObject {
 async function deleteDesigns(exchange: Exchange, database: Database): Promise<void> {
   const body = await readJsonObject(exchange);
   const ids = required(body, 'docids');
-  requireKnown(body, ['docids', 'w']);
+  requireKnown(short(body), ['docids', 'w']);
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
     throw failure('bad_request', `\`docids\` must be a list of names, not ${shown(ids)}.`);
-  if (ids.length > limits.bulkDocumentsMax)
-    throw failure('bad_request', '`docids` has too many items.', { limit: 'bulkDocumentsMax' });
   const success: object[] = [];
   const fail: object[] = [];
   for (const id of ids.map(designId)) {
+    await yieldIfDue(exchange.tenant);
     try {
       const indexes = (await indexesWith(database, id)).filter(({ design }) => design === id);
       if (indexes.length === 0) throw failure('not_found', 'missing');

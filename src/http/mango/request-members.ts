@@ -1,6 +1,7 @@
 /** Reads members of a Mango request, and refuses wrong ones before any document is read. */
 
 import { limits } from '../../config.ts';
+import { isLong } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { member } from '../input/json-guard.ts';
@@ -54,6 +55,7 @@ function wrong(name: string, value: unknown, expected: string): TercetError {
 
 /** A value in the form in which messages show it. */
 export function shown(value: unknown): string {
+  if (isLong(value)) return 'a very long value';
   const text = JSON.stringify(value) ?? 'nothing';
   return text.length <= shownLengthMax ? text : `${text.slice(0, shownLengthMax)}…`;
 }

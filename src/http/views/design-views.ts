@@ -4,6 +4,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors.ts';
+import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DesignIndexes, IndexDefinition, IndexReduce } from '../../services/indexes.ts';
 import { member } from '../input/json-guard.ts';
 import { definitionOf, indexLanguage, indexOfView } from '../mango/index-documents.ts';
@@ -56,6 +57,7 @@ export async function definitionsInUse(database: Database): Promise<readonly Ind
 }
 
 async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignViews> {
+  await yieldIfDue(`database:${database.name}`);
   const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
   const language = typeof design.language === 'string' ? design.language : 'javascript';
   const written = objectIn(design, 'views');

@@ -1,0 +1,37 @@
+/**
+ * Bounds the JSON that nodes themselves read: design documents, users and `_security`. Every node parses and copies such a
+ * definition in one step, and does so again for many later requests. Ordinary documents stay bytes, and need no such bound.
+ */
+
+import { limits } from '../../config.ts';
+import { bodyNames } from '../../document/document.ts';
+import { namesInOrder } from '../../document/json/json-reader.ts';
+import { failure } from '../../errors.ts';
+import { isWithinSize } from '../../query/selector.ts';
+import type { JsonObject } from '../../services/services.ts';
+import type { Exchange } from '../exchange/exchange.ts';
+
+/** Copying a member of a wide object takes as long as copying several values. */
+const nameWeight = 4;
+
+/**
+ * @param namesOf the members that count. By default these are not the attachments and the history of a document.
+ * @throws TercetError `forbidden`, because replicators then skip the document and go on with the others
+ */
+export function requireSmallDefinition(
+  { principal }: Exchange,
+  definition: JsonObject,
+  namesOf: (definition: JsonObject) => readonly string[] = bodyNames,
+): void {
+  if (principal.isAdmin) return;
+  const { definitionSizeMax } = limits;
+  // The names are counted first, because copying very many members takes long.
+  if (namesInOrder(definition).length * nameWeight <= definitionSizeMax) {
+    const counted = Object.fromEntries(namesOf(definition).map((name) => [name, definition[name]]));
+    if (isWithinSize(counted, definitionSizeMax, nameWeight)) return;
+  }
+  const reason =
+    `Only a server admin can give a design document, a user or _security more than ${definitionSizeMax} values ` +
+    `(definitionSizeMax). A name counts as ${nameWeight}, and each 32 characters as one more.`;
+  throw failure('forbidden', reason, { limit: 'definitionSizeMax' });
+}
