@@ -2,18 +2,46 @@
 
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { shownCluster } from '../../src/http/endpoints/cluster.ts';
+import type { ShownCluster } from '../../src/overview/core/status-answers.ts';
+import { EventLog } from '../../src/overview/event-log.ts';
+import { Reports } from '../../src/overview/reports.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { PeerRequestError } from '../../src/peers/peer-link.ts';
+import { systemClock as clock } from '../../src/runtime/system-clock.ts';
+import { systemRandom as random } from '../../src/runtime/system-random.ts';
 import { builtMain } from '../end-to-end/build.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
+import type { TestAppOptions } from './http-app.ts';
 
 const admins = { root: 'secret' };
+
+/** These nodes have no links to each other, so the command has to ask each of them itself. */
+function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode> {
+  return startFakeNode(name, {
+    ...options,
+    watching: (services) => {
+      const { overview } = new Reports({
+        ...{ clock, node: services.node, inbox: new Inbox(name) },
+        transport: {
+          request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'no link')),
+        },
+        own: async ({ limit }) => ({
+          cluster: shownCluster(services, services.cluster!, limit) as ShownCluster,
+        }),
+      });
+      return { overview, events: new EventLog({ self: name, clock, random }), look: () => {} };
+    },
+  });
+}
 
 let leader: FakeNode;
 let follower: FakeNode;
 
 beforeAll(async () => {
-  leader = await startFakeNode('n1', { admins });
-  follower = await startFakeNode('n2', { admins, peers: [{ name: 'n1', url: leader.app.url }] });
+  leader = await startNode('n1', { admins });
+  follower = await startNode('n2', { admins, peers: [{ name: 'n1', url: leader.app.url }] });
   follower.group.place = { kind: 'there', name: 'n1', url: leader.app.url };
   const members = [
     { name: 'n1', id: 'n1#aa', kind: 'voter' },
@@ -58,7 +86,7 @@ it('status asks any node for all of them', async () => {
 });
 
 it('status says when nobody leads, and in its exit code too', async () => {
-  const lonely = await startFakeNode('n3');
+  const lonely = await startNode('n3');
   lonely.group.place = { kind: 'none' };
   const { code, out } = await tercet(['status', '--json'], { TERCET_URL: lonely.app.url, TERCET_ADMIN: '' });
   expect(code).toBe(1);
@@ -67,9 +95,9 @@ it('status says when nobody leads, and in its exit code too', async () => {
 });
 
 it('status shows peers that are in another group, and says so in its exit code', async () => {
-  const other = await startFakeNode('n4', { admins });
+  const other = await startNode('n4', { admins });
   const peers = [{ name: 'n4', url: other.app.url }];
-  const split = await startFakeNode('n3', { admins, peers });
+  const split = await startNode('n3', { admins, peers });
   split.group.status = { split: { nodes: ['n4'], advice: 'Two groups.' } };
   const { code, out } = await tercet(['status', '--url', split.app.url]);
   expect([code, out]).toEqual([1, expect.stringMatching(/^n4 +other group .*\n\nTwo groups\.$/m)]);

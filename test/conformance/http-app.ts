@@ -24,7 +24,9 @@ import type {
   HttpLimits,
   Replications,
   RoamingClients,
+  Services,
 } from '../../src/services/services.ts';
+import type { Watching } from '../../src/services/watching.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
 import type { Store, StoreHealth } from '../../src/store/store.ts';
 
@@ -41,6 +43,7 @@ export interface TestAppOptions {
   /** By which peers prove themselves. */
   readonly secret?: string;
   readonly cluster?: (databases: Databases) => ClusterServices;
+  readonly watching?: (services: Services) => Watching;
   readonly routeWrites?: RouteWrites;
   /** As a node with peers has them. */
   readonly roamingClients?: RoamingClients;
@@ -118,7 +121,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const directory = options.hasIndexes === true ? mkdtempSync(join(tmpdir(), 'tercet-indexes-')) : undefined;
   const indexes =
     directory === undefined ? undefined : new NodeIndexes({ directory, databases, clock: systemClock });
-  const app = createApp({
+  const services: Services = {
     ...(indexes && { indexes }),
     functions,
     ...{ databases, access, replications: { ...noReplications, ...options.replications } },
@@ -141,7 +144,8 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     reportDefect: (error) => defects.push(error),
     reportPage: (text) => toldOfPages.push(text),
     warn: (fields, message) => warnings.push({ fields, message }),
-  });
+  };
+  const app = createApp({ ...services, ...(options.watching && { watching: options.watching(services) }) });
   const { port } = await app.listen('127.0.0.1', 0);
   const url = `http://127.0.0.1:${port}`;
   return {
