@@ -1,6 +1,16 @@
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
-import { applyUpdate, Doc, encodeStateAsUpdate, equalSnapshots, snapshot, Map as YMap } from 'yjs';
+import { expect, it, onTestFinished } from 'vitest';
+import {
+  applyUpdate,
+  createID,
+  Doc,
+  encodeStateAsUpdate,
+  equalSnapshots,
+  getItem,
+  Item,
+  snapshot,
+  Map as YMap,
+} from 'yjs';
 import { editSteps } from '../document/text/edit-steps.ts';
 import { OpenText } from './open-text.ts';
 
@@ -56,6 +66,68 @@ it('ends as Yjs does and tells of every change, in whatever order the edits come
       expect(equalSnapshots(snapshot(text.doc), snapshot(expected))).toBe(true);
     }),
   ));
+
+/** Types more pieces at one place, and sets one key more often, than the text compares at once. */
+function writeMuch(doc: Doc, at: number): void {
+  doc.transact(() => {
+    for (let count = 0; count < 1_100; count++) {
+      doc.getText('text').insert(at + (count % 3), String(count % 10));
+      doc.getMap('notes').set('0', count);
+      doc.getMap('notes').set('1', count);
+    }
+  });
+}
+
+it('puts the pieces of returning editors where Yjs does, and Yjs passes few others for them', async () => {
+  let passedMax = 0;
+  const { integrate } = Item.prototype;
+  let watched: Doc | undefined;
+  Item.prototype.integrate = function (this: Item, transaction, known) {
+    if (transaction.doc === watched) {
+      const { client, clock } = this.id;
+      const left = known > 0 ? getItem(watched.store, createID(client, clock + known - 1)) : this.left;
+      let passed = 0;
+      for (let other = left?.right; other && other !== this.right; other = other.right) passed++;
+      passedMax = Math.max(passedMax, passed);
+    }
+    integrate.call(this, transaction, known);
+  };
+  onTestFinished(() => {
+    Item.prototype.integrate = integrate;
+  });
+  const authors = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4 });
+  await fc.assert(
+    fc.asyncProperty(authors, fc.nat(4), moves, async (ids, at, all) => {
+      const [expected, text] = [new Doc(), new OpenText()];
+      const listener = listenTo(text);
+      watched = text.doc;
+      const send = (doc: Doc) => {
+        applyUpdate(expected, encodeStateAsUpdate(doc));
+        return take(text, encodeStateAsUpdate(doc));
+      };
+      const [busy, ...away] = ids.map((clientID) => Object.assign(new Doc(), { clientID })) as [
+        Doc,
+        ...Doc[],
+      ];
+      away[0]!.getText('text').insert(0, 'base');
+      for (const doc of [busy, ...away]) applyUpdate(doc, encodeStateAsUpdate(away[0]!));
+      writeMuch(busy, at);
+      await send(busy);
+      for (const [place, doc] of away.entries()) doc.getText('text').insert(at, `<${place}>`);
+      for (const { arrival, kind, who, words } of all) {
+        const doc = away[who]!;
+        if (kind === 'type') doc.getText('text').insert(arrival % 2 === 0 ? at : at + 3, words);
+        if (kind === 'note') doc.getMap('notes').set(String(arrival % 2), words);
+        if (kind === 'meet') applyUpdate(doc, encodeStateAsUpdate(away[arrival % 3]!));
+        if (kind === 'delete') await send(doc);
+      }
+      for (const doc of away) await send(doc);
+      expect([shown(text.doc), shown(listener)]).toEqual([shown(expected), shown(expected)]);
+    }),
+    { numRuns: 15 },
+  );
+  expect(passedMax).toBeLessThanOrEqual(1_000);
+}, 30_000);
 
 it('takes many pieces, and their deletion in one range, in small transactions', async () => {
   const doc = new Doc();

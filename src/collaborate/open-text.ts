@@ -23,6 +23,7 @@ import { runJob } from '../database/conflicts/merge-queue.ts';
 import { type EditSteps, type Step, stepsIn } from '../document/text/edit-steps.ts';
 import { emptyText, includes } from '../document/text/live-text.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
+import { addFarPiece, endOfTransaction, type Pause } from './far-pieces.ts';
 
 /** Yjs tidies up after a transaction, for each piece that the transaction has inserted or deleted. */
 const piecesAtOnce = 100;
@@ -134,9 +135,9 @@ export class OpenText {
     }
   }
 
-  /** Applies one step for each call of `next`. */
-  *#place(edits: EditSteps): Generator<void> {
-    for (const step of stepsIn(edits)) yield this.#try(step);
+  /** Applies one step at most for each call of `next`. */
+  *#place(edits: EditSteps): Generator<Pause> {
+    for (const step of stepsIn(edits)) yield* this.#try(step);
     for (let isAgain = true; isAgain; ) {
       isAgain = false;
       for (const waiting of this.#unplaced) {
@@ -144,31 +145,35 @@ export class OpenText {
         isAgain = true;
         this.#unplaced.delete(waiting);
         this.#unplacedBytes -= waiting.step.update.length;
-        yield this.#try(waiting.step);
+        yield* this.#try(waiting.step);
       }
     }
   }
 
-  #try(step: Step): void {
+  *#try(step: Step): Generator<Pause> {
     const { author, update, values } = step;
     const { store } = this.doc;
     const known = getState(store, author);
-    applyUpdate(this.doc, update);
+    if (!(yield* addFarPiece(this.doc, update))) applyUpdate(this.doc, update);
     if (getState(store, author) > known) this.#values += values;
-    if (store.pendingDs === null && store.pendingStructs === null) return;
+    if (store.pendingDs === null && store.pendingStructs === null) return yield;
     const [[client, clock] = [author, known]] = store.pendingStructs?.missing ?? [];
     [store.pendingDs, store.pendingStructs] = [null, null];
     // A copy, so that the step does not keep all the other ones in memory.
     this.#unplaced.add({ step: { ...step, update: update.slice() }, client, clock });
     this.#unplacedBytes += update.length;
+    yield;
   }
 }
 
 /** Returns whether no step is left. */
-function takeSome(steps: Iterator<void>): boolean {
+function takeSome(steps: Iterator<Pause>): boolean {
   const endsAtMs = performance.now() + transactionMs;
-  for (let left = piecesAtOnce; left > 0 && performance.now() < endsAtMs; left--)
-    if (steps.next().done === true) return true;
+  for (let left = piecesAtOnce; left > 0 && performance.now() < endsAtMs; left--) {
+    const { done, value } = steps.next();
+    if (done === true) return true;
+    if (value === endOfTransaction) break;
+  }
   return false;
 }
 

@@ -41,7 +41,7 @@ export interface StoredTextContext {
 export interface Taken {
   /** The leaves, the winner first, with commas between them. */
   readonly revisions: string;
-  /** The edits of the page that stand for these leaves. Nodes of earlier releases do not tell them. */
+  /** The edits of the page that stand for these leaves. Undefined while the page has taken in nothing. */
   readonly state?: Snapshot | undefined;
 }
 
