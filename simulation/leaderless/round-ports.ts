@@ -63,7 +63,10 @@ export function readRoundPorts(
     digest: digest128,
     isMember: (node) => sets.isMember(node),
     digestHere: (_, id) => store.digest(id),
-    documentHere: (_, id) => answers.documentHere(id),
+    *documentHere(_, id) {
+      yield;
+      return answers.documentHere(id);
+    },
     caller: {
       digest(to, { id }, done) {
         calls.askWithin(answerMsMax, to, { kind: 'digest', id }, (reply) => {

@@ -17,6 +17,7 @@ import {
   readOutcome,
   startRead,
 } from '../../src/leaderless/core/read-coordinator.ts';
+import { withoutPause } from '../../src/leaderless/core/steps.ts';
 import {
   addWriteReply,
   startWrite,
@@ -191,11 +192,11 @@ function read(
         const held = has.has(to) ? written : old;
         const digest = digestOfLeaves([held.revision], digest128);
         world.after(way(), () =>
-          take(addReadReply(current, { kind: 'full', from: to, digest, held: [held] })),
+          take(withoutPause(addReadReply(current, { kind: 'full', from: to, digest, held: [held] }))),
         );
       });
     }
-    const outcome = readOutcome(current);
+    const outcome = withoutPause(readOutcome(current));
     if (outcome.kind === 'answered') answered(!outcome.leaves.includes(written));
   };
   let current: ReadState<HeldRevision>;

@@ -21,6 +21,7 @@ import {
   readRepairs,
   startRead,
 } from '../leaderless/core/read-coordinator.ts';
+import { withoutPause } from '../leaderless/core/steps.ts';
 import { QuorumError } from './quorum-error.ts';
 import type { HeldDocument } from './replica-calls.ts';
 import type { ReplicaGroup } from './replica-group.ts';
@@ -94,11 +95,13 @@ class ReadRound {
     try {
       const holding = await this.#group.timed(to, this.#group.replica(to).holding(this.#id));
       // The client asks only for full answers, so no digest is needed to compare them.
-      this.#take(addReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...holding }));
+      this.#take(
+        withoutPause(addReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...holding })),
+      );
     } catch (error) {
       this.#errors.set(to, error);
       this.#group.tellFault({ replica: to, during: 'read', error });
-      this.#take(addReadReply(this.#state, { kind: 'refused', from: to }));
+      this.#take(withoutPause(addReadReply(this.#state, { kind: 'refused', from: to })));
     } finally {
       clearTimeout(late);
     }
@@ -107,12 +110,12 @@ class ReadRound {
   #take({ asks, state }: ReadStep<HeldDocument>): void {
     this.#state = state;
     for (const { to } of asks) this.#begin(this.#ask(to));
-    for (const repair of readRepairs(state)) this.#repair(repair);
+    for (const repair of withoutPause(readRepairs(state))) this.#repair(repair);
     this.#tellWhenDecided();
   }
 
   #tellWhenDecided(): void {
-    const outcome = readOutcome(this.#state);
+    const outcome = withoutPause(readOutcome(this.#state));
     if (outcome.kind === 'open' || this.#isTold) return;
     this.#isTold = true;
     if (outcome.kind === 'unreached') return this.#caller.reject(this.#unreached(outcome));
@@ -145,7 +148,7 @@ class ReadRound {
       const documents = await Promise.all(revisions.map((held) => this.#group.whole(held)));
       if (documents.length > 0) await replica.insertTogether(documents);
       if (grave.length > 0) await replica.hearGraves(this.#id);
-      this.#take(addReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave }));
+      this.#take(withoutPause(addReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave })));
     } catch (error) {
       this.#errors.set(to, error);
       this.#group.tellFault({ replica: to, during: 'repair', error });

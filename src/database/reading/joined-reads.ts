@@ -4,15 +4,19 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
+import { assert } from '../../errors.ts';
 import { tombstonesGraph } from '../../leaderless/core/graves.ts';
-import { keyName } from '../../store/keys.ts';
+import type { Steps } from '../../leaderless/core/steps.ts';
+import { keyKinds, keyName } from '../../store/keys.ts';
 import { wholeValue } from '../../store/long-values.ts';
+import { settleSiblings } from '../conflicts/siblings.ts';
 import type { Database } from '../database.ts';
 import { applyBurial } from '../leaderless/forgetting.ts';
 import { committedOf } from '../leaderless/leaderless.ts';
 import type { OpenRevision, ReadOptions, ReadOutcome, ReplicatedRevision } from '../model.ts';
-import { applyTogether } from '../writing/apply.ts';
+import { applyReplicated } from '../writing/apply.ts';
 import type { Turn } from '../writing/turn.ts';
+import { whileRoom } from '../writing/turn-cost.ts';
 import { type History, readHistory } from './history.ts';
 import { type DocumentContext, openRevisions, readDocument } from './reads.ts';
 
@@ -34,16 +38,25 @@ interface Forgotten {
   readonly grave: readonly Revision[];
 }
 
-/** Attachment contents must be stored here already. Revisions without them are not shown. */
-export function joinedReader(
+/**
+ * Attachment contents must be stored here already. Revisions without them are not shown.
+ * @returns `changed` when the stored document has changed during a pause. Few revisions are joined without a pause
+ */
+export function* joinedReader(
   database: Database,
   revisions: readonly ReplicatedRevision[],
   forgotten: Forgotten,
-): DocumentReader {
-  return readerAfter(database, (turn) => {
-    buryInTurn(turn, forgotten);
-    applyTogether(turn, revisions, database.applySettings());
-  });
+): Steps<DocumentReader | 'changed'> {
+  const { keys, store } = committedOf(database);
+  const storedHead = () => store.get(keys.ofText(keyKinds.head, forgotten.id)) ?? new Uint8Array(0);
+  const before = Buffer.from(storedHead());
+  const steps = readerAfter(database, revisions, (turn) => buryInTurn(turn, forgotten));
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    yield;
+    if (!before.equals(storedHead())) return 'changed';
+  }
 }
 
 /** Reads a document as if it had exactly these leaves, whatever this replica has. */
@@ -51,28 +64,36 @@ export function readerOf(
   database: Database,
   id: string,
   leaves: readonly ReplicatedRevision[],
-): DocumentReader {
-  return readerAfter(database, (turn) => {
-    turn.setHead(id, undefined);
-    applyTogether(turn, leaves, database.applySettings());
-  });
+): Steps<DocumentReader> {
+  return readerAfter(database, leaves, (turn) => turn.setHead(id, undefined));
 }
 
-function readerAfter(database: Database, change: (turn: Turn) => void): DocumentReader {
-  const { operations } = database.preview((turn) => {
-    change(turn);
-    return turn.finish();
-  });
+/** Joins revisions of one document in a turn that is never stored. Siblings are settled at the end, as in `applyTogether`. */
+function* readerAfter(
+  database: Database,
+  revisions: readonly ReplicatedRevision[],
+  prepare: (turn: Turn) => void,
+): Steps<DocumentReader> {
+  const turn = database.preview((begun) => begun);
+  const settings = database.applySettings();
+  assert(turn.leaderless !== undefined, 'only leaderless databases join the answers of replicas');
+  prepare(turn);
+  const unsettled = new Set<string>();
+  for (let joined = 0; joined < revisions.length; ) {
+    if (joined > 0) yield;
+    const part = turn.leaderless.withSiblingsLeft(() =>
+      Array.from(whileRoom(turn, revisions.slice(joined)), (one) => applyReplicated(turn, one, settings)),
+    );
+    joined += part.result.length;
+    for (const id of part.unsettled) unsettled.add(id);
+  }
+  for (const id of unsettled) settleSiblings(turn, id, settings);
   const committed = committedOf(database);
-  const changed = new Map(
-    operations.map((operation) => [
-      keyName(operation.key),
-      operation.kind === 'put' ? wholeValue(operation) : undefined,
-    ]),
-  );
+  const changed = new Map(turn.finish().operations.map((operation) => [keyName(operation.key), operation]));
   const get = (key: Uint8Array) => {
-    const name = keyName(key);
-    return changed.has(name) ? changed.get(name) : committed.store.get(key);
+    const operation = changed.get(keyName(key));
+    if (operation === undefined) return committed.store.get(key);
+    return operation.kind === 'put' ? wholeValue(operation) : undefined;
   };
   const context: DocumentContext = { ...committed, store: { get } };
   return {

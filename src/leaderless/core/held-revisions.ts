@@ -16,6 +16,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { addPath, missing } from '../../document/graph/revision-path.ts';
 import { compareLeaves } from '../../document/graph/winner.ts';
+import type { Steps } from './steps.ts';
 
 /** A revision with the data that joins it into a graph. Types that extend this add bodies and attachments. */
 export interface HeldRevision {
@@ -28,38 +29,40 @@ export interface HeldRevision {
 }
 
 /** The graph that follows from these leaves and their paths. */
-function graphOfHeld(held: readonly HeldRevision[], digest: Digest): RevisionGraph {
-  return held.reduce((graph, revision) => withHeld(graph, revision, digest), emptyGraph);
+export function* graphOfHeld(held: readonly HeldRevision[], digest: Digest): Steps<RevisionGraph> {
+  let graph = emptyGraph;
+  for (const { deleted, parents, path, revision } of held) {
+    graph = addPath(graph, path, { deleted, stored: true }, digest).graph;
+    if (parents !== undefined && parents.length > 1)
+      graph = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
+    yield;
+  }
+  return graph;
 }
 
 /**
  * The leaves that remain when replicas join what they hold, best first: the winner, the other live leaves, the tombstones. No
  * leaf supersedes another.
  */
-export function unionOfHeld<Held extends HeldRevision>(
+export function* unionOfHeld<Held extends HeldRevision>(
   answers: readonly (readonly Held[])[],
   digest: Digest,
-): readonly Held[] {
+): Steps<readonly Held[]> {
   // The leaves of a single replica need no union.
   if (answers.length === 1) return answers[0]!.toSorted(compareLeaves);
   const all = new Map(answers.flat().map((held) => [held.revision, held] as const));
-  return leavesOf(graphOfHeld([...all.values()], digest)).flatMap((leaf) => all.get(leaf.revision) ?? []);
+  return leavesOf(yield* graphOfHeld([...all.values()], digest)).flatMap(
+    (leaf) => all.get(leaf.revision) ?? [],
+  );
 }
 
 /** Those of `leaves` that a replica with the leaves `held` lacks. */
-export function lackingOf<Held extends HeldRevision>(
+export function* lackingOf<Held extends HeldRevision>(
   leaves: readonly Held[],
   held: readonly HeldRevision[],
   digest: Digest,
-): readonly Held[] {
+): Steps<readonly Held[]> {
   const revisions = leaves.map((leaf) => leaf.revision);
-  const lacking = new Set(missing(graphOfHeld(held, digest), revisions, digest).missing);
+  const lacking = new Set(missing(yield* graphOfHeld(held, digest), revisions, digest).missing);
   return leaves.filter((leaf) => lacking.has(leaf.revision));
-}
-
-function withHeld(graph: RevisionGraph, held: HeldRevision, digest: Digest): RevisionGraph {
-  const { revision, deleted, path, parents } = held;
-  const joined = addPath(graph, path, { deleted, stored: true }, digest).graph;
-  if (parents === undefined || parents.length < 2) return joined;
-  return addRevision(joined, { revision, parents, deleted, stored: true }).graph;
 }

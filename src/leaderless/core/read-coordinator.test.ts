@@ -2,17 +2,25 @@ import { describe, expect, it } from 'vitest';
 import { digest128 } from '../../runtime/digest.ts';
 import type { HeldRevision } from './held-revisions.ts';
 import {
-  addReadReply,
+  addReadReply as addingReply,
   closeRead,
+  readOutcome as findingOutcome,
+  readRepairs as findingRepairs,
   type ReadPlan,
   type ReadReply,
+  type ReadState,
   readIsLate,
   readIsVoid,
-  readOutcome,
-  readRepairs,
   startRead,
 } from './read-coordinator.ts';
+import { withoutPause } from './steps.ts';
 import { digestOfHeld, full, held } from './test-revisions.ts';
+
+type State = ReadState<HeldRevision>;
+const addReadReply = (state: State, reply: ReadReply<HeldRevision>) =>
+  withoutPause(addingReply(state, reply));
+const readOutcome = (state: State) => withoutPause(findingOutcome(state));
+const readRepairs = (state: State) => withoutPause(findingRepairs(state));
 
 const plan: ReadPlan = {
   owners: ['n1', 'n2', 'n3'],

@@ -30,6 +30,7 @@ import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { believedLeaves } from './graves.ts';
 import { type HeldRevision, lackingOf, unionOfHeld } from './held-revisions.ts';
 import type { LeaderlessSettings, QuorumKind } from './leaderless-settings.ts';
+import type { Steps } from './steps.ts';
 
 export interface ReadPlan {
   /** All N owners in the order in which to ask them: this node's replica first, then the fastest. */
@@ -129,15 +130,15 @@ export function startRead<Held extends HeldRevision>(plan: ReadPlan, digest: Dig
   });
 }
 
-export function addReadReply<Held extends HeldRevision>(
+export function* addReadReply<Held extends HeldRevision>(
   state: ReadState<Held>,
   reply: ReadReply<Held>,
-): ReadStep<Held> {
+): Steps<ReadStep<Held>> {
   const before = state.asked.get(reply.from);
   if (before === undefined) return { state, asks: [] };
   switch (reply.kind) {
     case 'repaired':
-      return { state: withAsked(state, reply.from, repaired(state, before, reply)), asks: [] };
+      return { state: withAsked(state, reply.from, yield* repaired(state, before, reply)), asks: [] };
     case 'refused':
       if (before.holding !== undefined) return { state, asks: [] };
       return decided(withAsked(state, reply.from, { ...before, status: 'refused' }));
@@ -193,7 +194,7 @@ function isReadEnough<Held extends HeldRevision>(state: ReadState<Held>): boolea
   return from.length >= plan.r && from.filter((node) => plan.owners.includes(node)).length >= plan.pr;
 }
 
-export function readOutcome<Held extends HeldRevision>(state: ReadState<Held>): ReadOutcome<Held> {
+export function* readOutcome<Held extends HeldRevision>(state: ReadState<Held>): Steps<ReadOutcome<Held>> {
   const { plan, asked, closed } = state;
   const from = countedOf(state);
   if (!isReadEnough(state)) {
@@ -201,37 +202,39 @@ export function readOutcome<Held extends HeldRevision>(state: ReadState<Held>): 
     return isOver ? { kind: 'unreached', from, during: 'read' } : { kind: 'open' };
   }
   if (plan.readRepair === 'blocking') {
-    const stale = new Set(readRepairs(state).map(({ to }) => to));
+    const stale = new Set((yield* readRepairs(state)).map(({ to }) => to));
     const fresh = from.filter((node) => !stale.has(node));
     if (fresh.length < plan.r) {
       return closed ? { kind: 'unreached', from: fresh, during: 'repair' } : { kind: 'open' }; // Invariant 5.
     }
   }
-  return { kind: 'answered', leaves: unionOf(state), grave: graveIn(state), from };
+  return { kind: 'answered', leaves: yield* unionOf(state), grave: graveIn(state), from };
 }
 
 /**
  * Repairs for all replicas that have answered so far, late ones included; none before R have. A replica that sent only a digest
  * unlike all others is sent all leaves.
  */
-export function readRepairs<Held extends HeldRevision>(state: ReadState<Held>): readonly Repair<Held>[] {
+export function* readRepairs<Held extends HeldRevision>(
+  state: ReadState<Held>,
+): Steps<readonly Repair<Held>[]> {
   const { plan, asked, digest } = state;
   if (plan.readRepair === 'off' || !isReadEnough(state)) return [];
   const answers = [...asked].filter(([, { status }]) => status === 'answered');
   const holdings = new Set(answers.map(([, ask]) => holdingOf(state, ask)));
   // Replicas that agree need no repair, also when they agree on a grave.
   if (holdings.size === 1) return [];
-  const leaves = unionOf(state);
+  const leaves = yield* unionOf(state);
   const dead = graveIn(state);
   const repairs: Repair<Held>[] = [];
   for (const [to, ask] of answers) {
     const holding = holdingOf(state, ask);
-    const lacking = holding === undefined ? leaves : lackingOf(leaves, holding.held, digest);
+    const lacking = holding === undefined ? leaves : yield* lackingOf(leaves, holding.held, digest);
     const revisions = lacking.filter(({ revision }) => !isKnownDead(revision, holding));
-    const isDead = leaves.every(isDeleted);
     // The leaves that are sent may end the receiver's live revisions already: then it needs no grave.
-    const isAlive = !unionOfHeld([holding?.held ?? [], revisions], digest).every(isDeleted);
-    const grave = isDead && isAlive ? dead : [];
+    const isBuried = dead.length > 0 && leaves.every(isDeleted);
+    const left = isBuried ? yield* unionOfHeld([holding?.held ?? [], revisions], digest) : [];
+    const grave = left.every(isDeleted) ? [] : dead;
     if (revisions.length > 0 || grave.length > 0) repairs.push({ to, revisions, grave });
   }
   return repairs;
@@ -255,8 +258,8 @@ function countedOf<Held extends HeldRevision>(state: ReadState<Held>): readonly 
 }
 
 /** Leaves out revisions that a grave declares dead: their replica was away when the others forgot the tombstone. */
-function unionOf<Held extends HeldRevision>(state: ReadState<Held>): readonly Held[] {
-  const leaves = unionOfHeld(
+function* unionOf<Held extends HeldRevision>(state: ReadState<Held>): Steps<readonly Held[]> {
+  const leaves = yield* unionOfHeld(
     holdingsIn(state).map(({ held }) => held),
     state.digest,
   );
@@ -280,13 +283,13 @@ function holdingOf<Held extends HeldRevision>(
 }
 
 /** After a repair the replica holds its own leaves and those it was sent, except those that its new grave ended. */
-function repaired<Held extends HeldRevision>(
+function* repaired<Held extends HeldRevision>(
   state: ReadState<Held>,
   ask: Asked<Held>,
   { grave, revisions }: Omit<Repair<Held>, 'to'>,
-): Asked<Held> {
+): Steps<Asked<Held>> {
   const before = holdingOf(state, ask) ?? nothing;
-  const held = unionOfHeld([before.held, revisions], state.digest);
+  const held = yield* unionOfHeld([before.held, revisions], state.digest);
   if (grave.length === 0) return { ...ask, want: 'full', holding: { held, grave: before.grave } };
   const dead = held.filter(isDeleted).map(({ revision }) => revision);
   return { ...ask, want: 'full', holding: { held: [], grave: [...before.grave, ...grave, ...dead] } };

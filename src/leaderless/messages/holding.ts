@@ -15,9 +15,13 @@ import {
 import type { Revision } from '../../document/graph/revision.ts';
 import { batchBytesMax } from '../core/batches.ts';
 import { digestOfLeaves } from '../core/hash-buckets.ts';
+import type { Steps } from '../core/steps.ts';
 import { loadOf } from './delivery.ts';
 import type { DocumentPart } from './document-parts.ts';
 import type { HeldDocument } from './revision-codec.ts';
+
+/** A leaf takes time, however small it is. */
+const partLeavesMax = 1_000;
 
 /** Undefined when this replica knows nothing of the document. A grave has the digest of its tombstones. */
 export function digestHere(database: Database, id: string): string | undefined {
@@ -27,13 +31,26 @@ export function digestHere(database: Database, id: string): string | undefined {
   return held && digestOfLeaves(held, digest);
 }
 
-export function documentHere(database: Database, id: string): HeldDocument {
-  const revisions = wholeDocument(committedOf(database), id, 'all');
-  return { revisions, grave: revisions.length > 0 ? [] : (tombstonesOf(database, id) ?? []) };
+/** Reads one part in each step. The document may change in between, so the result has the leaves that the last part names. */
+export function* documentHere(database: Database, id: string): Steps<HeldDocument> {
+  const gathered = new Map<Revision, WholeRevision>();
+  for (;;) {
+    const { isLast, leaves, revisions } = partHere(database, id, gathered);
+    for (const revision of revisions) gathered.set(revision.revision, revision);
+    if (isLast) {
+      const grave = leaves.length > 0 ? [] : (tombstonesOf(database, id) ?? []);
+      return { revisions: leaves.flatMap((leaf) => gathered.get(leaf) ?? []), grave };
+    }
+    yield;
+  }
 }
 
 /** The next part of a document: leaves that the asker does not know, as many as fit together, and at least one. */
-export function partHere(database: Database, id: string, known: ReadonlySet<Revision>): DocumentPart {
+export function partHere(
+  database: Database,
+  id: string,
+  known: Pick<ReadonlySet<Revision>, 'has'>,
+): DocumentPart {
   const committed = committedOf(database);
   const leaves = shownLeaves(committed, id);
   const revisions: WholeRevision[] = [];
@@ -43,7 +60,8 @@ export function partHere(database: Database, id: string, known: ReadonlySet<Revi
     if (known.has(leaf)) continue;
     const found = wholeDocument(committed, id, [leaf], last);
     bytes += loadOf(found);
-    if (revisions.length > 0 && bytes > batchBytesMax) return { isLast: false, leaves, revisions };
+    const isFull = bytes > batchBytesMax || revisions.length >= partLeavesMax;
+    if (revisions.length > 0 && isFull) return { isLast: false, leaves, revisions };
     revisions.push(...found);
   }
   return { isLast: true, leaves, revisions };

@@ -138,10 +138,11 @@ export class ReplicaServer {
       if (left <= 0) return 'not_now';
       const database = databaseOf(identity);
       if (database === undefined) return 'no_database';
-      const held = unlessLost(() => documentHere(database, id));
-      if (held === undefined) return lost;
+      const first = unlessLost(() => documentHere(database, id).next());
+      if (first === undefined) return lost;
+      if (first.done !== true) return 'in_parts';
+      const held = first.value;
       const size = loadOf(held.revisions);
-      if (size > answerBytes && held.revisions.length > 1) return 'in_parts';
       if (size > left && left < answerBytes) return 'not_now';
       left -= size;
       return held;

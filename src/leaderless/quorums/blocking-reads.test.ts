@@ -7,6 +7,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { settingsFrom } from '../core/presets.ts';
+import { withoutPause } from '../core/steps.ts';
 import { digestHere, documentHere } from '../messages/holding.ts';
 import { quorumRead } from './quorum-reads.ts';
 import type { ReadRoundPorts } from './read-round.ts';
@@ -54,7 +55,7 @@ async function readOf(
       },
       async read(_to, { id }, done) {
         await meanwhile.read?.();
-        done(replied(documentHere(there, id)));
+        done(replied(withoutPause(documentHere(there, id))));
       },
       documents: unasked,
     },

@@ -2,10 +2,12 @@
 
 import { committedOf } from '../../database/leaderless/leaderless.ts';
 import { type DocumentReader, joinedReader, readerOf } from '../../database/reading/joined-reads.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import { shownLeaves, type WholeRevision } from '../../database/reading/whole-documents.ts';
+import { missing } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors.ts';
-import { lackingOf } from '../core/held-revisions.ts';
-import { documentHere } from '../messages/holding.ts';
+import { runInSlices } from '../../runtime/time-slices.ts';
+import { graphOfHeld } from '../core/held-revisions.ts';
+import type { Steps } from '../core/steps.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 import { type AskedRead, type DecidedRead, ReadRound, type ReadRoundPorts } from './read-round.ts';
 
@@ -22,26 +24,31 @@ export interface QuorumRead {
  * Only an owner may call this.
  * @throws TercetError `consistency_unavailable` when too few replicas answer in time
  */
-export function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promise<QuorumRead> {
-  return new Promise((resolve, reject) => {
-    new ReadRound(ports, asked, (decided) => {
-      try {
-        resolve(answerOf(decided, asked));
-      } catch (error) {
-        reject(error);
-      }
-    }).begin();
+export async function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promise<QuorumRead> {
+  const { set, settings } = asked;
+  const tenant = `database:${set.database.name}` as const;
+  let isDecided = false;
+  const decided = await new Promise<DecidedRead>((resolve, reject) => {
+    const onDecided = (outcome: DecidedRead) => {
+      isDecided = true;
+      resolve(outcome);
+    };
+    const run = (steps: Steps<void>) =>
+      void runInSlices(tenant, steps).catch((cause: unknown) => {
+        // After the decision only the core runs, which fails by a defect alone.
+        if (isDecided) throw cause;
+        reject(cause);
+      });
+    new ReadRound(ports, asked, onDecided, run).begin();
   });
-}
-
-function answerOf(decided: DecidedRead, { id, set, settings }: AskedRead): QuorumRead {
+  const { from } = decided;
   switch (decided.kind) {
     case 'agreed':
-      return { reader: undefined, from: decided.from, isAgreed: true };
+      return { reader: undefined, from, isAgreed: true };
     case 'answered':
-      return { reader: readerFor(decided, { id, set, settings }), from: decided.from, isAgreed: false };
+      return { reader: await runInSlices(tenant, readerFor(decided, asked, ports)), from, isAgreed: false };
     case 'unreached': {
-      const who = decided.from.length === 0 ? 'none' : `only ${decided.from.join(', ')}`;
+      const who = from.length === 0 ? 'none' : `only ${from.join(', ')}`;
       const what =
         decided.during === 'read' ? `${who} answered in time` : `${who} stored the newest revisions in time`;
       throw failure(
@@ -53,21 +60,28 @@ function answerOf(decided: DecidedRead, { id, set, settings }: AskedRead): Quoru
 }
 
 /** Undefined: this node's replica has the answer by now. */
-function readerFor(
+function* readerFor(
   { grave, leaves }: Extract<DecidedRead, { kind: 'answered' }>,
   { id, set, settings }: AskedRead,
-): DocumentReader | undefined {
+  { clock, digest }: ReadRoundPorts,
+): Steps<DocumentReader | undefined> {
   const { database } = set;
-  const isNewerHere = () => {
-    const here = documentHere(database, id).revisions;
-    return lackingOf(here, leaves, committedOf(database).digest).length > 0;
-  };
   // With blocking repair only the decided leaves are shown: newer ones here may not be on R replicas yet.
-  if (settings.readRepair === 'blocking' && grave.length === 0 && isNewerHere())
-    return readerOf(database, id, leaves);
-  const lacking = lackingHere(set, id, leaves);
-  const isHere = lacking.length === 0 && grave.length === 0;
-  return isHere ? undefined : joinedReader(database, lacking, { id, grave });
+  const isExact = settings.readRepair === 'blocking' && grave.length === 0;
+  const decided = isExact ? yield* graphOfHeld(leaves, digest) : undefined;
+  const endsAtMs = clock.monotonic() + settings.readTimeoutMs;
+  do {
+    if (decided && missing(decided, shownLeaves(committedOf(database), id), digest).missing.length > 0)
+      return yield* readerOf(database, id, leaves);
+    const lacking = lackingHere(set, id, leaves);
+    if (lacking.length === 0 && grave.length === 0) return undefined;
+    const reader = yield* joinedReader(database, lacking, { id, grave });
+    if (reader !== 'changed') return reader;
+  } while (clock.monotonic() < endsAtMs);
+  throw failure(
+    'consistency_unavailable',
+    'The document changed too often while its many revisions were joined.',
+  );
 }
 
 /** Leaves of the answer that this node's replica does not have by now. */

@@ -37,7 +37,10 @@ function begun(isMember: (node: string) => boolean) {
     isMember,
     liveness: { preferred: (nodes) => nodes, patienceMs: () => 10_000 },
     digestHere: () => undefined,
-    documentHere: () => ({ revisions: [], grave: [] }),
+    *documentHere() {
+      yield;
+      return { revisions: [], grave: [] };
+    },
     caller: {
       digest: (to, _, done) => void asked.set(to, done),
       read: unasked,

@@ -4,6 +4,8 @@
  *
  * Replicas nearly always agree. So the core gets this replica's content only when another replica disagrees, is late or
  * refuses. As long as R replicas report the same digest, a plain local read gives the answer.
+ *
+ * The core takes time for each leaf and each revision of its path. So its work runs in steps, one event after the other.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -28,6 +30,7 @@ import {
   readRepairs,
   startRead,
 } from '../core/read-coordinator.ts';
+import { type Steps, withoutPause } from '../core/steps.ts';
 import type { DocumentName, ToldDigest } from '../messages/answer-codec.ts';
 import type { Reply } from '../messages/call-batches.ts';
 import type { SendParcel } from '../messages/delivery.ts';
@@ -64,7 +67,7 @@ export interface ReadRoundPorts<
   readonly isMember: (node: string) => boolean;
   /** The digest of the document on this replica. Undefined: the replica knows nothing of it. */
   readonly digestHere: (database: Own, id: string) => string | undefined;
-  readonly documentHere: (database: Own, id: string) => HeldDocument<Told>;
+  readonly documentHere: (database: Own, id: string) => Steps<HeldDocument<Told>>;
   readonly caller: ReplicaQuestions<Told>;
   readonly send: SendParcel<Told, Own>;
   /** Joins revisions into this node's replica. */
@@ -115,6 +118,9 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
   readonly #settings: LeaderlessSettings;
   readonly #id: string;
   readonly #onDecided: (decided: DecidedRead<Told>) => void;
+  readonly #run: (steps: Steps<void>) => void;
+  /** The work on the events that the core has yet to finish, the oldest first. */
+  readonly #events: Steps<void>[] = [];
   readonly #ownDigest: string | undefined;
   /** Replicas with the same digest as this one, as long as no replica disagrees. */
   readonly #agreeing: string[];
@@ -126,17 +132,19 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
   #state: ReadState<Told>;
   #cancelTimer: () => void = () => {};
 
-  /** Only an owner may start a round. */
+  /** Only an owner may start a round. @param run runs steps to their end, now or with pauses */
   constructor(
     ports: ReadRoundPorts<Told, Own>,
     { set, settings, id }: AskedRead<Own>,
     onDecided: (decided: DecidedRead<Told>) => void,
+    run: (steps: Steps<void>) => void = withoutPause,
   ) {
     this.#ports = ports;
     this.#set = set;
     this.#settings = settings;
     this.#id = id;
     this.#onDecided = onDecided;
+    this.#run = run;
     const { clock, digest, digestHere, liveness, self } = ports;
     this.#ownDigest = digestHere(set.database, id);
     this.#isAgreed = set.isWhole;
@@ -156,11 +164,19 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
     this.#setTimer();
   }
 
+  #inTurn(event: Steps<void>): void {
+    if (this.#events.push(event) === 1) this.#run(this.#takeEvents());
+  }
+
+  *#takeEvents(): Steps<void> {
+    for (; this.#events.length > 0; this.#events.shift()) yield* this.#events[0]!;
+  }
+
   #ask({ to, want }: ReadAsk): void {
     const { caller, self } = this.#ports;
     const name = { identity: this.#set.identity, id: this.#id };
     if (to === self) {
-      if (!this.#isAgreed) this.#tellOwn();
+      if (!this.#isAgreed) this.#inTurn(this.#tellOwn());
       // Stand-ins are asked with `documents`: only owners answer `read` and `digest`, and one that has not heard yet that it is
       // an owner refuses.
     } else if (!this.#set.owners.includes(to)) {
@@ -200,34 +216,41 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
     );
   }
 
-  /** Hands the read over to the core, with all answers so far. */
   #disagree(reply?: ReadReply<Told>): void {
+    this.#inTurn(this.#handOver(reply));
+  }
+
+  /** Hands the read over to the core, with all answers so far. */
+  *#handOver(reply?: ReadReply<Told>): Steps<void> {
     if (this.#isDecided && this.#isAgreed) return;
     if (this.#isAgreed) {
       this.#isAgreed = false;
-      this.#tellOwn();
+      yield* this.#tellOwn();
       const [, ...others] = this.#agreeing;
-      for (const from of others)
-        this.#take(addReadReply(this.#state, { kind: 'digest', from, digest: this.#ownDigest }));
+      for (const from of others) yield* this.#add({ kind: 'digest', from, digest: this.#ownDigest });
     }
-    if (reply !== undefined) this.#take(addReadReply(this.#state, reply));
+    if (reply !== undefined) yield* this.#add(reply);
   }
 
-  #tellOwn(): void {
+  *#tellOwn(): Steps<void> {
     const { documentHere, self } = this.#ports;
-    if (!this.#set.isWhole) return this.#take(addReadReply(this.#state, { kind: 'refused', from: self }));
-    const held = documentHere(this.#set.database, this.#id);
-    this.#take(addReadReply(this.#state, this.#fullReply(self, held)));
+    if (!this.#set.isWhole) return yield* this.#add({ kind: 'refused', from: self });
+    const held = yield* documentHere(this.#set.database, this.#id);
+    yield* this.#add(this.#fullReply(self, held));
   }
 
-  #take(step: ReadStep<Told>): void {
+  *#add(reply: ReadReply<Told>): Steps<void> {
+    yield* this.#take(yield* addReadReply(this.#state, reply));
+  }
+
+  *#take(step: ReadStep<Told>): Steps<void> {
     const { asks, state } = this.#isDecided ? step : this.#withoutRemoved(step);
     this.#state = state;
     for (const ask of asks) this.#ask(ask);
-    this.#repair();
-    const outcome = readOutcome(this.#state);
-    if (outcome.kind === 'open') return;
-    this.#decide(outcome);
+    yield* this.#repair();
+    if (this.#isDecided) return;
+    const outcome = yield* readOutcome(this.#state);
+    if (outcome.kind !== 'open') this.#decide(outcome);
   }
 
   /** Voids the answers of nodes that this node does not count as members any more. */
@@ -242,8 +265,8 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
     return step;
   }
 
-  #repair(): void {
-    for (const repair of readRepairs(this.#state)) {
+  *#repair(): Steps<void> {
+    for (const repair of yield* readRepairs(this.#state)) {
       const { grave, revisions, to } = repair;
       const name = `${to} ${revisions.map(({ revision }) => revision).join()} ${grave.join()}`;
       if (this.#repairing.has(name)) continue;
@@ -265,8 +288,7 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
   }
 
   #bury({ grave, revisions, to }: Repair<Told>): void {
-    const done = () =>
-      this.#take(addReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave }));
+    const done = () => this.#inTurn(this.#add({ kind: 'repaired', from: to, revisions, grave }));
     if (grave.length === 0) return done();
     this.#ports.bury(to, this.#set, { id: this.#id, tombstones: grave }, (isBuried) => {
       if (isBuried) done();
@@ -294,20 +316,19 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
     const patienceMs = waiting.reduce((most, [node]) => Math.max(most, liveness.patienceMs(node)), 0);
     const isLast = waiting.length === 0 || patienceMs >= leftMs;
     this.#cancelTimer = clock.after(isLast ? leftMs : patienceMs, () => {
-      if (isLast) this.#close();
-      else this.#missed(waiting.map(([node]) => node));
+      this.#inTurn(isLast ? this.#close() : this.#missed(waiting.map(([node]) => node)));
     });
   }
 
-  #missed(nodes: readonly string[]): void {
+  *#missed(nodes: readonly string[]): Steps<void> {
     const answered = new Set(this.#agreeing);
-    this.#disagree();
-    for (const node of nodes) if (!answered.has(node)) this.#take(readIsLate(this.#state, node));
+    yield* this.#handOver();
+    for (const node of nodes) if (!answered.has(node)) yield* this.#take(readIsLate(this.#state, node));
     if (!this.#isDecided) this.#setTimer();
   }
 
-  #close(): void {
-    this.#disagree();
-    this.#take({ state: closeRead(this.#state), asks: [] });
+  *#close(): Steps<void> {
+    yield* this.#handOver();
+    yield* this.#take({ state: closeRead(this.#state), asks: [] });
   }
 }

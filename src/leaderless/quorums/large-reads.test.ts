@@ -1,0 +1,132 @@
+/** Reads of replicas that disagree about a document with thousands of leaves. */
+
+import { performance } from 'node:perf_hooks';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import type { Database } from '../../database/database.ts';
+import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import { arrival, openLeaderlessDatabase } from '../../database/test-database.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
+import { settingsFrom } from '../core/presets.ts';
+import { digestHere, documentHere } from '../messages/holding.ts';
+import { quorumRead } from './quorum-reads.ts';
+import type { ReadRoundPorts } from './read-round.ts';
+
+const count = 2_500;
+
+function leavesNamed(letter: string): WholeRevision[] {
+  return Array.from({ length: count }, (_, at) => ({
+    ...arrival('c1', 2, [`${letter}${at}`, 'root']),
+    attachments: [],
+  }));
+}
+
+function unasked(): never {
+  throw new Error('nobody asks for this');
+}
+
+/** Gives the leaves that a read shows, the best first. The other replica has `theirs`. Repairs are acknowledged, but not stored. */
+async function readBeside(
+  database: Database,
+  theirs: readonly WholeRevision[],
+  readRepair: LeaderlessSettings['readRepair'],
+) {
+  const replied = <Answer>(answer: Answer) =>
+    ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
+  const ports: ReadRoundPorts = {
+    self: 'n1',
+    digest: digest128,
+    clock: systemClock,
+    digestHere,
+    documentHere,
+    isMember: () => true,
+    onRepair: () => {},
+    bury: unasked,
+    liveness: { preferred: (nodes) => nodes, patienceMs: () => 1e6 },
+    caller: {
+      digest: (_to, _name, done) => queueMicrotask(() => done(replied({ kind: 'digest', digest: 'other' }))),
+      read: (_to, _name, done) => queueMicrotask(() => done(replied({ revisions: theirs, grave: [] }))),
+      documents: unasked,
+    },
+    send: (_parcel, done) => queueMicrotask(() => done('durable')),
+    joinHere: (_set, _revisions, done) => queueMicrotask(() => done('durable')),
+    fetchContents: (_from, _set, _revisions, done) => done(),
+  };
+  const settings = { ...settingsFrom({ n: 2, r: 2, w: 2, readRepair }, 2), readTimeoutMs: 1e6 };
+  const owned = { isOwner: true, isWhole: true, owners: ['n1', 'n2'], standIns: [] };
+  const set = { database, identity: 'carts-1', settings, since: '', ...owned };
+  const { reader } = await quorumRead(ports, { set, settings, id: 'c1' });
+  const outcome = (reader ?? database).read('c1', { conflicts: true });
+  if (outcome.kind !== 'found') throw new Error(outcome.kind);
+  return [outcome.document.revision, ...(outcome.document.conflicts ?? [])];
+}
+
+/** Replaces the clock of the time slices. A spy would record millions of calls. */
+function tellTimeBy(now: () => number): void {
+  const real = performance.now;
+  performance.now = now;
+  onTestFinished(() => {
+    performance.now = real;
+  });
+}
+
+function bestFirst(leaves: readonly Pick<WholeRevision, 'revision'>[]) {
+  return leaves
+    .map(({ revision }) => revision)
+    .sort()
+    .reverse();
+}
+
+it.each(['off', 'blocking'] as const)(
+  'lets other work in between, with read repair %s',
+  async (readRepair) => {
+    const store = createMemoryStore();
+    const database = await openLeaderlessDatabase({ store });
+    const [ours, theirs] = [leavesNamed('a'), leavesNamed('b')];
+    await database.insert(ours);
+    // The work is the reading of records here, and of the other replica's paths. Only this work makes time pass.
+    let [work, workBefore, stretchMax] = [0, 0, 0];
+    const get = store.get.bind(store);
+    store.get = (key) => {
+      work += 1;
+      return get(key);
+    };
+    const counted = theirs.map((leaf) => ({
+      ...leaf,
+      get path() {
+        work += 1;
+        return leaf.path;
+      },
+    }));
+    const begunMs = performance.now();
+    tellTimeBy(() => begunMs + work / 20);
+    const noteStretch = () => {
+      [stretchMax, workBefore] = [Math.max(stretchMax, work - workBefore), work];
+      next = setImmediate(noteStretch);
+    };
+    let next = setImmediate(noteStretch);
+    onTestFinished(() => clearImmediate(next));
+    expect(await readBeside(database, counted, readRepair)).toEqual(bestFirst([...ours, ...theirs]));
+    expect(Math.max(stretchMax, work - workBefore)).toBeLessThan(count);
+  },
+  30_000,
+);
+
+it('joins anew when the document changes during a pause', async () => {
+  const database = await openLeaderlessDatabase();
+  const theirs = leavesNamed('b');
+  const late = arrival('c1', 2, ['c', 'root']);
+  const preview = database.preview.bind(database);
+  let writing: Promise<unknown> | undefined;
+  vi.spyOn(database, 'preview').mockImplementationOnce((work) => {
+    writing = database.insert([late]);
+    return preview(work);
+  });
+  // Every slice ends after a few steps.
+  let nowMs = performance.now();
+  tellTimeBy(() => (nowMs += writing ? 1 : 0));
+  expect(await readBeside(database, theirs, 'off')).toEqual(bestFirst([late, ...theirs]));
+  await writing;
+}, 30_000);
