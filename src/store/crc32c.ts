@@ -9,7 +9,7 @@
  */
 
 /** Eight tables, so that the loop takes eight bytes at a time. */
-const tables = crcTables();
+const tables = crcTables(0x82f63b78);
 const [table] = tables;
 /** Finds the entry of the first table by its highest byte, which is different in every entry. */
 const indexOfHighByte = new Uint8Array(256);
@@ -97,10 +97,11 @@ type Tables = readonly [
   ...[Int32Array, Int32Array, Int32Array, Int32Array],
 ];
 
-function crcTables(): Tables {
+/** Tables for a loop that takes up to eight bytes at a time. The polynomial has its bits reversed. */
+export function crcTables(polynomial: number): Tables {
   const first = Int32Array.from({ length: 256 }, (_, byte) => {
     let crc = byte;
-    for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
+    for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
     return crc;
   });
   const all = [first];

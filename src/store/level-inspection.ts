@@ -113,9 +113,7 @@ export async function cutLog(storePath: string, lastCommit: bigint): Promise<voi
   if (newest === undefined) return;
   const path = join(storePath, newest.name);
   const bytes = await readFile(path);
-  const kept = readLog(bytes).records.filter(
-    (record) => (commitNumberIn(record) ?? lastCommit + 1n) <= lastCommit,
-  );
+  const kept = readLog(bytes).filter((record) => (commitNumberIn(record) ?? lastCommit + 1n) <= lastCommit);
   const file = await open(path, 'r+');
   try {
     await file.truncate(kept.at(-1)?.end ?? 0);
@@ -220,7 +218,7 @@ class Inspector implements Inspection {
   async #recordsOf(name: string): Promise<readonly LogRecord[]> {
     const bytes = await readFile(join(this.#storePath, name));
     const changed = mendLog(bytes);
-    const { records } = readLog(bytes);
+    const records = readLog(bytes);
     if (changed.length === 0) return records;
     const isIn = ({ at }: ChangedByte, { end, start }: LogRecord) => at >= start && at < end;
     const isRight = (one: ChangedByte) => {
@@ -231,7 +229,7 @@ class Inspector implements Inspection {
     this.#note(name, right);
     if (right.length === changed.length) return records;
     for (const { at, change } of changed.filter((one) => !right.includes(one))) bytes[at]! ^= change;
-    return readLog(bytes).records;
+    return readLog(bytes);
   }
 
   #note(name: string, changed: readonly ChangedByte[]): void {

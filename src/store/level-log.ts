@@ -9,7 +9,7 @@
  *   | full | first……… |~~~~~~damaged~~~~| last | full |         records: 2, and a broken stretch before the second
  *
  * Damage is skipped up to the next block, as LevelDB's own reader does. Without its paranoid checks, which
- * classic-level cannot turn on, LevelDB does so silently. This reader reports every broken stretch, and the caller
+ * classic-level cannot turn on, LevelDB does so silently. This reader reports every broken stretch before a record, and the caller
  * decides what it means.
  * Reference: leveldb/doc/log_format.md, db/log_reader.cc.
  */
@@ -31,12 +31,6 @@ export interface LogRecord {
   readonly brokenBefore: number | undefined;
 }
 
-export interface Log {
-  readonly records: readonly LogRecord[];
-  /** Offset of broken bytes behind the last record (a torn tail); undefined when there are none. */
-  readonly brokenAt: number | undefined;
-}
-
 interface Fragment {
   readonly type: number;
   readonly start: number;
@@ -44,7 +38,7 @@ interface Fragment {
   readonly data: Uint8Array;
 }
 
-export function readLog(bytes: Uint8Array): Log {
+export function readLog(bytes: Uint8Array): readonly LogRecord[] {
   const records: LogRecord[] = [];
   let parts: Fragment[] = [];
   let broken: number | undefined;
@@ -53,8 +47,8 @@ export function readLog(bytes: Uint8Array): Log {
     parts = [];
   };
   for (const fragment of fragments(bytes)) {
-    if (fragment instanceof BrokenStretch) {
-      breakAt(fragment.start);
+    if ('brokenAt' in fragment) {
+      breakAt(fragment.brokenAt);
       continue;
     }
     const opens = fragment.type === fragmentType.full || fragment.type === fragmentType.first;
@@ -66,7 +60,7 @@ export function readLog(bytes: Uint8Array): Log {
     parts = [];
     broken = undefined;
   }
-  return { records, brokenAt: broken ?? parts[0]?.start };
+  return records;
 }
 
 /**
@@ -109,15 +103,7 @@ function changedByteAt(bytes: Uint8Array, start: number, blockEnd: number): Chan
   return undefined;
 }
 
-class BrokenStretch {
-  readonly start: number;
-
-  constructor(start: number) {
-    this.start = start;
-  }
-}
-
-function* fragments(bytes: Uint8Array): Generator<Fragment | BrokenStretch> {
+function* fragments(bytes: Uint8Array): Generator<Fragment | { readonly brokenAt: number }> {
   for (let block = 0; block < bytes.length; block += blockBytes) {
     const blockEnd = Math.min(block + blockBytes, bytes.length);
     let start = block;
@@ -128,7 +114,7 @@ function* fragments(bytes: Uint8Array): Generator<Fragment | BrokenStretch> {
       start = fragment.end;
     }
     const isFiller = block + blockBytes - start < headerBytes;
-    if (!isFiller && start < blockEnd) yield new BrokenStretch(start);
+    if (!isFiller && start < blockEnd) yield { brokenAt: start };
   }
 }
 

@@ -5,7 +5,7 @@
  * Reference: leveldb/db/version_edit.cc.
  */
 
-import { type Log, readLog } from './level-log.ts';
+import { readLog } from './level-log.ts';
 import { varintAt } from './varint.ts';
 
 export interface Manifest {
@@ -17,13 +17,9 @@ export interface Manifest {
 
 /** Undefined when the bytes are no manifest. */
 export function readManifest(bytes: Uint8Array): Manifest | undefined {
-  const log = readLog(bytes);
-  const isBroken = log.records.some(({ brokenBefore }) => brokenBefore !== undefined);
-  if (log.records.length === 0 || isBroken) return undefined;
-  return stateAfter(log);
-}
-
-function stateAfter({ records }: Log): Manifest | undefined {
+  const records = readLog(bytes);
+  if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined))
+    return undefined;
   const tables = new Map<number, number>();
   let firstLogNumber = 0;
   for (const { data } of records) {

@@ -61,7 +61,7 @@ export function failureOfLevel(error: unknown): LevelFailure | undefined {
 async function hasGap(directory: string): Promise<boolean> {
   const names = await readdir(directory).catch(() => []);
   for (const name of names.filter((one) => one.endsWith('.log'))) {
-    const { records } = readLog(await readFile(join(directory, name)));
+    const records = readLog(await readFile(join(directory, name)));
     if (records.some(({ brokenBefore }) => brokenBefore !== undefined)) return true;
   }
   return false;

@@ -8,6 +8,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
+import { crcTables } from './crc32c.ts';
 
 const sealBytes = 4;
 /** For values of at least this size, calling zlib costs less than the loop. */
@@ -64,7 +65,7 @@ function crcOf(key: Uint8Array, bytes: Uint8Array, length: number): number {
 }
 
 /** Four tables, so that the loop takes four bytes at a time: see "slicing-by-4", Kounavis and Berry 2005. */
-const [table0, table1, table2, table3] = crcTables();
+const [table0, table1, table2, table3] = crcTables(0xedb88320);
 
 function continued(start: number, bytes: Uint8Array, length: number): number {
   let crc = start;
@@ -76,16 +77,4 @@ function continued(start: number, bytes: Uint8Array, length: number): number {
   }
   for (; at < length; at += 1) crc = (crc >>> 8) ^ table0[(crc ^ bytes[at]!) & 0xff]!;
   return crc;
-}
-
-function crcTables(): readonly [Int32Array, Int32Array, Int32Array, Int32Array] {
-  const first = Int32Array.from({ length: 256 }, (_, byte) => {
-    let crc = byte;
-    for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ 0xedb88320 : crc >>> 1;
-    return crc;
-  });
-  const next = (table: Int32Array) => table.map((crc) => (crc >>> 8) ^ first[crc & 0xff]!);
-  const second = next(first);
-  const third = next(second);
-  return [first, second, third, next(third)];
 }
