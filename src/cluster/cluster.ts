@@ -25,7 +25,7 @@ import {
 } from '../log/catalog/replication-choice.ts';
 import type { Group } from '../log/group/group.ts';
 import { handOver } from '../log/handing-over.ts';
-import type { Leadership } from '../log/leadership.ts';
+import { Leadership } from '../log/leadership.ts';
 import type { UsedLog } from '../log/replicated-log.ts';
 import { shownStatus } from '../log/shown-status.ts';
 import { type CommandLog, catalogAck } from '../log/writes/command-log.ts';
@@ -33,14 +33,7 @@ import { mustBeConfirmable } from '../log/writes/enough-followers.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
-import type {
-  ClusterNodes,
-  ClusterServices,
-  ClusterStatus,
-  GroupPosition,
-  LeaderPlace,
-  OwnerReplacement,
-} from '../services/services.ts';
+import type { ClusterNodes, ClusterServices, ClusterStatus, OwnerReplacement } from '../services/services.ts';
 import { isPulled } from '../strategies.ts';
 import type { Addresses } from './addresses.ts';
 import { DatabaseLimit } from './database-limit.ts';
@@ -58,6 +51,7 @@ export interface ClusterContext {
   readonly addresses: Addresses;
   readonly transport: PeerTransport;
   readonly hasSecret: boolean;
+  readonly followerWrites: ClusterServices['followerWrites'];
   readonly leaderChoice: LeaderChoice;
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
@@ -69,7 +63,7 @@ export interface ClusterContext {
   readonly placeOwners: PlaceOwners;
 }
 
-export class Cluster implements ClusterServices {
+export class Cluster extends Leadership implements ClusterServices {
   readonly leaderChoice: LeaderChoice;
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
@@ -79,29 +73,20 @@ export class Cluster implements ClusterServices {
   readonly #limit: DatabaseLimit;
   readonly #drops = new IdLocks();
   #announceDrop: ((identity: string) => Promise<void>) | undefined;
-  readonly #leadership: Leadership;
   readonly #replicated: UsedLog;
   readonly #databases: Databases;
 
   constructor(replicated: UsedLog, context: ClusterContext) {
+    super({ ...context, group: () => replicated.group, removal: () => replicated.removal() });
     this.#context = context;
     this.#limit = new DatabaseLimit(context.databases, context.databasesMax ?? limits.databasesMax);
     this.#replicated = replicated;
     this.#databases = context.databases;
-    this.#leadership = replicated.leadership;
     this.log = replicated.commands;
     this.nodes = new NodeAdministration({ ...context, group: () => replicated.group });
     this.leaderChoice = context.leaderChoice;
     this.readLease = context.readLease;
     this.peerHeaders = context.peerHeaders;
-  }
-
-  get followerWrites(): 'forward' | 'refuse' {
-    return this.#leadership.followerWrites;
-  }
-
-  get forwardsEdits(): boolean {
-    return this.#leadership.forwardsEdits;
   }
 
   /** Routes the writes of a group's database whose content does not travel by the log: only its settings go through the log. */
@@ -169,30 +154,6 @@ export class Cluster implements ClusterServices {
 
   isInCatalog(database: string): boolean {
     return this.#databases.replication(database).reference !== undefined;
-  }
-
-  leader(waitMs: number): Promise<LeaderPlace> {
-    return this.#leadership.leader(waitMs);
-  }
-
-  onLeaderChange(listener: () => void): () => void {
-    return this.#leadership.onLeaderChange(listener);
-  }
-
-  readBarrier(): ReturnType<ClusterServices['readBarrier']> {
-    return this.#leadership.readBarrier();
-  }
-
-  stalenessMs(): number | undefined {
-    return this.#leadership.stalenessMs();
-  }
-
-  visiblePosition(): GroupPosition {
-    return this.#leadership.visiblePosition();
-  }
-
-  waitForPosition(position: GroupPosition, timeoutMs: number): Promise<void> {
-    return this.#leadership.waitForPosition(position, timeoutMs);
   }
 
   async createDatabase(name: string, replication: ReplicationChoice): Promise<void> {

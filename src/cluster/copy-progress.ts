@@ -7,8 +7,7 @@
 
 import type { Databases } from '../database/databases.ts';
 import { messages } from '../peers/messages.ts';
-import { isObject, objectIn } from '../peers/peer-json.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import { askPeer, isObject } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import {
   answerMsMax,
@@ -159,17 +158,8 @@ export class NodeCopyProgress implements CopyProgressService {
   }
 
   async ask(peer: string, question: Question, timeoutMs = answerMsMax): Promise<Extents> {
-    const { transport } = this.#context;
-    try {
-      const bytes = Buffer.from(JSON.stringify(question));
-      const { extents } = objectIn(
-        await transport.request(peer, messages.departure.kind, bytes, { timeoutMs }),
-      );
-      return Array.isArray(extents) ? extents.filter(isExtent) : undefined;
-    } catch (error) {
-      if (error instanceof PeerRequestError) return undefined;
-      throw error;
-    }
+    const answer = await askPeer(this.#context.transport, peer, messages.departure, question, timeoutMs);
+    return Array.isArray(answer?.extents) ? answer.extents.filter(isExtent) : undefined;
   }
 
   async #copiedHere(peer: string): Promise<ReadonlyMap<string, Extent>> {

@@ -4,7 +4,7 @@ import { someNames } from '../database/some-names.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
-import { objectIn } from '../peers/peer-json.ts';
+import { jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { type Extent, pollMs, type Question } from '../replication/extents.ts';
 import {
@@ -47,7 +47,7 @@ export class NodeDepartures implements Departures {
   constructor(context: DeparturesContext) {
     this.#context = context;
     context.inbox.answer(messages.departure, async (_, bytes) =>
-      Buffer.from(JSON.stringify({ extents: await this.#answer(objectIn(bytes) as Question) })),
+      jsonBytes({ extents: await this.#answer(objectIn(bytes) as Question) }),
     );
   }
 

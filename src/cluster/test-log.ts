@@ -12,7 +12,6 @@ import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult }
 import type { AckRule } from '../log/group/raft/ack-policy.ts';
 import { asIndex, asTerm } from '../log/group/raft/entry.ts';
 import type { GroupStanding } from '../log/group/status.ts';
-import { Leadership } from '../log/leadership.ts';
 import type { UsedLog } from '../log/replicated-log.ts';
 import { CommandLog } from '../log/writes/command-log.ts';
 import { Inbox } from '../peers/inbox.ts';
@@ -66,13 +65,13 @@ export class TestLog {
       group,
       removal: common.removal,
       commands: new CommandLog({ ...common, tickMs: 50 }),
-      leadership: new Leadership({ ...common, followerWrites: 'forward', forwardsEdits: false }),
       forward: () => Promise.reject(failure('not_leader')),
     };
     const cluster = new Cluster(replicated, {
       ...common,
       random: systemRandom,
       hasSecret: false,
+      followerWrites: 'forward',
       leaderChoice: 'elected',
       readLease: false,
       peerHeaders: () => ({}),

@@ -17,9 +17,10 @@ import type { Database } from '../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../database/model.ts';
 import type { EditSteps } from '../document/text/edit-steps.ts';
 import { failure, TercetError } from '../errors.ts';
-import { pause, waitAtMost } from '../runtime/pause.ts';
+import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
+import { within } from '../runtime/within.ts';
 import type { Principal } from '../services/services.ts';
 import { Audience } from './audience.ts';
 import { Editor } from './editor.ts';
@@ -310,7 +311,7 @@ export class Page {
   async #load(): Promise<void> {
     const { clock, limits } = this.#context;
     // A page that is open elsewhere has more than the document. A slow node need not be waited for: it is never too late to join.
-    await waitAtMost(clock, limits.joinMsMax, this.#others.join());
+    await within(clock, limits.joinMsMax, this.#others.join());
     while (!this.#isLoaded && !this.doc.isDestroyed) {
       if (this.#stored.isTaken) {
         const edits = this.#edits;

@@ -11,9 +11,9 @@ import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import type { Log } from '../runtime/log.ts';
-import { waitAtMost } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
+import { within } from '../runtime/within.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
 import { closeCodes, Editor, EditorSocket } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
@@ -132,7 +132,7 @@ export class Pages implements Collaboration {
           this.#tellOfFailure(error, page),
         ),
       );
-    await waitAtMost(this.#context.clock, this.#limits.closeMsMax, Promise.all(storing));
+    await within(this.#context.clock, this.#limits.closeMsMax, Promise.all(storing));
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
   }
 

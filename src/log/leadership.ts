@@ -10,7 +10,7 @@ export interface LeadershipContext {
   readonly clock: Clock;
   readonly addresses: { urlOfPeer(name: string): string | undefined };
   readonly followerWrites: LeaderServices['followerWrites'];
-  readonly forwardsEdits: boolean;
+  readonly transport: { readonly takesPeers: boolean };
   /** Why this node is no member any more, and what to do; undefined while it is one. */
   readonly removal: () => string | undefined;
 }
@@ -19,20 +19,16 @@ export interface LeadershipContext {
 export const waitingMax = 4_096;
 
 export class Leadership implements LeaderServices {
+  readonly followerWrites: LeaderServices['followerWrites'];
+  readonly forwardsEdits: boolean;
   readonly #context: LeadershipContext;
   /** The number of requests that wait for a leader. */
   #waiting = 0;
 
   constructor(context: LeadershipContext) {
     this.#context = context;
-  }
-
-  get followerWrites(): LeaderServices['followerWrites'] {
-    return this.#context.followerWrites;
-  }
-
-  get forwardsEdits(): boolean {
-    return this.#context.forwardsEdits;
+    this.followerWrites = context.followerWrites;
+    this.forwardsEdits = context.transport.takesPeers;
   }
 
   leader(waitMs: number): Promise<LeaderPlace> {

@@ -22,7 +22,7 @@ import { clusterGroup, regionGroup } from './group/kinds.ts';
 import type { NodeGroups } from './group/node-groups.ts';
 import { removedText } from './group/removal.ts';
 import { groupDefaults } from './group/settings.ts';
-import { Leadership, type LeadershipContext } from './leadership.ts';
+import type { LeadershipContext } from './leadership.ts';
 import { StateSource, stateSourceDefaults } from './state-transfer/source.ts';
 import { StateTarget, type StateTargetContext } from './state-transfer/target.ts';
 import { CommandLog } from './writes/command-log.ts';
@@ -54,8 +54,6 @@ export interface LogContext
   readonly transport: PeerTransport;
   readonly inbox: Inbox;
   readonly groups: NodeGroups;
-  /** See {@link LeadershipContext.removal}. Default: this log's own group tells it. */
-  readonly removal?: LeadershipContext['removal'];
 }
 
 /** The things in which one log differs from another. */
@@ -69,7 +67,7 @@ export interface LogContent
 }
 
 /** A log as the parts see it that read and write through it. */
-export type UsedLog = Pick<ReplicatedLog, 'group' | 'leadership' | 'commands' | 'forward' | 'removal'>;
+export type UsedLog = Pick<ReplicatedLog, 'group' | 'commands' | 'forward' | 'removal'>;
 
 interface Opened {
   readonly group: Group;
@@ -79,7 +77,6 @@ interface Opened {
 }
 
 export class ReplicatedLog {
-  readonly leadership: Leadership;
   readonly commands: CommandLog;
   readonly #name: keyof typeof logs;
   readonly #context: LogContext;
@@ -88,15 +85,13 @@ export class ReplicatedLog {
   constructor(name: keyof typeof logs, context: LogContext) {
     this.#name = name;
     this.#context = context;
-    const { clock, inbox, removal = () => this.removal(), settings, transport } = context;
-    const group = () => this.group;
+    const { clock, inbox, settings, transport } = context;
     this.commands = new CommandLog({
-      group,
+      group: () => this.group,
       clock,
       tickMs: settings?.tickMs ?? groupDefaults.tickMs,
       onWrite: () => transport.noteWrite(),
     });
-    this.leadership = new Leadership({ ...context, group, removal, forwardsEdits: transport.takesPeers });
     inbox.answer(logs[name].state, (from, bytes) => this.#opened?.source.serve(from, bytes));
     inbox.answer(logs[name].edits, (_, bytes) => this.#opened?.forwarded.serve(bytes));
     inbox.onGone((peer) => {

@@ -35,11 +35,7 @@ export function shownStatus(status: GroupStatus): ClusterStatus {
     removal: removal && { ...removal, advice: removedText(id, removal) },
     hasQuorum: hasQuorum(status),
     quorum: quorumOf(members),
-    epochs: epochs.map(({ firstIndex, leader: led, term: began }) => ({
-      term: began,
-      leader: led,
-      firstIndex,
-    })),
+    epochs,
   };
 }
 

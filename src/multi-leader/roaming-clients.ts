@@ -18,8 +18,7 @@ import type { Databases } from '../database/databases.ts';
 import { keepLaterLocal, type LocalDocument } from '../database/local-documents.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
-import { GarbageError } from '../peers/peer-frames.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { RoamingClients } from '../services/services.ts';
 import type { Strategies } from '../services/strategy.ts';
@@ -61,7 +60,9 @@ export class PeersOfClients implements RoamingClients {
 
   constructor(options: PeersOfClientsOptions) {
     this.#options = options;
-    options.inbox.answer(messages.checkpoint, (_, bytes) => this.#serve(decode(bytes)));
+    options.inbox.answer(messages.checkpoint, async (_, bytes) =>
+      jsonBytes(await this.#serve(objectIn(bytes) as unknown as Message)),
+    );
   }
 
   async fetchMissing(database: Database, wanted: WantedRevisions): Promise<void> {
@@ -94,16 +95,16 @@ export class PeersOfClients implements RoamingClients {
     if (identity !== undefined) await this.#askOne(peer, { identity, caughtUp: sequence });
   }
 
-  async #serve({ caughtUp, id, identity, version }: Message): Promise<Uint8Array> {
+  async #serve({ caughtUp, id, identity, version }: Message): Promise<Message> {
     const { databases } = this.#options;
     const name = databases.nameOf(identity) ?? identity;
-    if (!databases.has(name) || this.#identityOf(name) !== identity) return encode({ identity });
+    if (!databases.has(name) || this.#identityOf(name) !== identity) return { identity };
     const database = databases.get(name);
     if (caughtUp !== undefined) await database.hasCaughtUpWith(caughtUp);
-    if (id === undefined) return encode({ identity });
+    if (id === undefined) return { identity };
     if (version !== undefined) await keepLater(database, id, version);
     const here = version === undefined ? database.readLocal(id) : undefined;
-    return encode({ identity, id, ...(here && { version: shown(here) }) });
+    return { identity, id, ...(here && { version: shown(here) }) };
   }
 
   async #ask(message: Message): Promise<readonly Message[]> {
@@ -117,16 +118,8 @@ export class PeersOfClients implements RoamingClients {
   }
 
   /** Undefined when the peer does not answer in time. */
-  async #askOne(peer: string, message: Message): Promise<Message | undefined> {
-    const { transport } = this.#options;
-    try {
-      return decode(
-        await transport.request(peer, messages.checkpoint.kind, encode(message), { timeoutMs: answerMsMax }),
-      );
-    } catch (error) {
-      if (error instanceof PeerRequestError) return undefined;
-      throw error;
-    }
+  #askOne(peer: string, message: Message): Promise<Message | undefined> {
+    return askPeer(this.#options.transport, peer, messages.checkpoint, message, answerMsMax);
   }
 
   /** Undefined for a database whose local documents a log replicates. */
@@ -144,16 +137,4 @@ async function keepLater(database: Database, id: string, { body, revision }: Ver
 
 function shown({ body, revision }: LocalDocument): Version {
   return { revision, body: Buffer.from(body).toString() };
-}
-
-function encode(message: Message): Uint8Array {
-  return Buffer.from(JSON.stringify(message));
-}
-
-function decode(bytes: Uint8Array): Message {
-  try {
-    return JSON.parse(Buffer.from(bytes).toString()) as Message;
-  } catch (cause) {
-    throw new GarbageError('a checkpoint that is no JSON', { cause });
-  }
 }

@@ -7,8 +7,7 @@
 
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
-import { objectIn } from '../peers/peer-json.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
@@ -42,7 +41,7 @@ export class Reports {
   constructor(context: ReportsContext) {
     this.#context = context;
     context.inbox.answer(messages.report, async (_, bytes) =>
-      Buffer.from(JSON.stringify(await context.own(objectIn(bytes) as ReportWish))),
+      jsonBytes(await context.own(objectIn(bytes) as ReportWish)),
     );
   }
 
@@ -70,8 +69,8 @@ export class Reports {
   };
 
   async #other(name: string, url: string | null, wish: ReportWish): Promise<OverviewNode> {
-    const { clock, node, region } = this.#context;
-    const asking = this.#ask(name, wish).then((report) => {
+    const { clock, node, region, transport } = this.#context;
+    const asking = askPeer<Report>(transport, name, messages.report, wish, answerMsMax).then((report) => {
       const outcome = { report, limit: wish.limit, endedAt: clock.monotonic() };
       this.#last.set(name, outcome);
       return outcome;
@@ -95,19 +94,5 @@ export class Reports {
     const last = this.#last.get(name);
     if (last === undefined || (last.limit ?? Infinity) < limit) return undefined;
     return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;
-  }
-
-  async #ask(name: string, wish: ReportWish): Promise<Report | undefined> {
-    const { transport } = this.#context;
-    try {
-      const question = Buffer.from(JSON.stringify(wish));
-      const answer = await transport.request(name, messages.report.kind, question, {
-        timeoutMs: answerMsMax,
-      });
-      return objectIn(answer) as unknown as Report;
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error;
-      return undefined;
-    }
   }
 }

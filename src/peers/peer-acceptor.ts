@@ -197,7 +197,10 @@ export class PeerAcceptor {
 
   #open({ peer, process }: Pick<Accepted, 'peer' | 'process'>, socket: Socket, head: Uint8Array): void {
     const { clock, limits, onDefect } = this.#options;
-    const { promise: closed, resolve } = withResolver();
+    let resolve = () => {};
+    const closed = new Promise<void>((done) => {
+      resolve = done;
+    });
     const stream = new PeerStream({
       socket,
       clock,
@@ -263,12 +266,4 @@ export class PeerAcceptor {
     if (stream.offer({ kind: refusedKind, id, body: Buffer.from(reason) }, 'any') === undefined)
       stream.destroy('the peer does not read its answers');
   }
-}
-
-function withResolver(): { readonly promise: Promise<void>; readonly resolve: () => void } {
-  let resolve: () => void = () => {};
-  const promise = new Promise<void>((done) => {
-    resolve = done;
-  });
-  return { promise, resolve };
 }

@@ -7,11 +7,3 @@ import type { Clock } from './ports.ts';
 export function pause(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => void clock.after(ms, resolve));
 }
-
-/** Waits for the work, but at most `ms`. It leaves no timer behind, which would keep the process alive. */
-export function waitAtMost(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const cancel = clock.after(ms, resolve);
-    work.finally(cancel).then(() => resolve(), reject);
-  });
-}

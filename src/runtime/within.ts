@@ -1,6 +1,6 @@
 import type { Clock } from './ports.ts';
 
-/** The result of the work, or undefined once the time is over. The work goes on. */
+/** The result of the work, or undefined once the time is over. The work goes on. No timer stays behind to keep the process alive. */
 export function within<Result>(
   clock: Clock,
   waitMs: number,

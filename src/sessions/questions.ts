@@ -5,8 +5,7 @@ import type { Databases } from '../database/databases.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal, PeerRefusal } from '../peers/peer-acceptor.ts';
-import { objectIn } from '../peers/peer-json.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { FeedMark, Mark } from '../replication/session-marks.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
@@ -57,14 +56,8 @@ export class Questions {
   ): Promise<Asked[Name]['answer'] | undefined> {
     const { transport } = this.#context;
     if (transport.linkState(peer).kind !== 'up') return undefined;
-    const bytes = Buffer.from(JSON.stringify({ name, identity: this.#identityOf(name), question }));
-    try {
-      const answer = await transport.request(peer, messages[message].kind, bytes, { timeoutMs: answerMsMax });
-      return objectIn(answer) as Asked[Name]['answer'];
-    } catch (error) {
-      if (error instanceof PeerRequestError) return undefined;
-      throw error;
-    }
+    const asked = { name, identity: this.#identityOf(name), question };
+    return askPeer<Asked[Name]['answer']>(transport, peer, messages[message], asked, answerMsMax);
   }
 
   /** @param marks all stand for the same data @throws TercetError when the region has no leader */
@@ -99,9 +92,7 @@ export class Questions {
         throw new PeerRefusal('not a question of a session');
       const isHere = databases.has(name) && this.#identityOf(name) === identity;
       try {
-        return Buffer.from(
-          JSON.stringify(isHere ? await work(databases.get(name), question) : withoutReplica),
-        );
+        return jsonBytes(isHere ? await work(databases.get(name), question) : withoutReplica);
       } catch (cause) {
         throw asRefusal(cause);
       }

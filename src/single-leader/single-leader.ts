@@ -15,6 +15,7 @@ import type { LogContext, UsedLog } from '../log/replicated-log.ts';
 import { LoggedWrites } from '../log/writes/logged-writes.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';
+import { jsonBytes } from '../peers/peer-json.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { isLogged } from '../strategies.ts';
 import { bringBack } from './recovery/bringing-back.ts';
@@ -23,7 +24,6 @@ import {
   decodeLate,
   decodeLateAnswer,
   encodeLate,
-  encodeLateAnswer,
   type Late,
   type LateAnswer,
 } from './recovery/recovery-codec.ts';
@@ -95,7 +95,7 @@ export class SingleLeader implements Strategy {
 
 async function serveRecovery(arrivals: RecoveredArrivals, bytes: Uint8Array): Promise<Uint8Array> {
   // The bytes are a view of a larger buffer. The copy can be kept until it is logged.
-  return encodeLateAnswer(await arrivals.take(decodeLate(bytes.slice())).catch(notTaken));
+  return jsonBytes(await arrivals.take(decodeLate(bytes.slice())).catch(notTaken));
 }
 
 /** The deposed leader offers refused writes again, which does no harm. Any other error is a defect. */

@@ -6,8 +6,7 @@
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';
-import { objectIn } from '../peers/peer-json.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
+import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Random } from '../runtime/ports.ts';
 import type { Traces } from '../services/watching.ts';
@@ -50,7 +49,7 @@ export class NodeTraces implements Traces {
     this.watchPersist = this.#recorder.watchPersist;
     context.inbox.answer(messages.trace, (_, bytes) => {
       try {
-        return Buffer.from(JSON.stringify(this.#answer(objectIn(bytes) as unknown as Question)));
+        return jsonBytes(this.#answer(objectIn(bytes) as unknown as Question));
       } catch (error) {
         throw asRefusal(error);
       }
@@ -111,14 +110,8 @@ export class NodeTraces implements Traces {
 
   /** Empty: the peer is silent. */
   async #ask(peer: string, question: Question): Promise<Answer> {
-    try {
-      const bytes = Buffer.from(JSON.stringify(question));
-      return objectIn(
-        await this.#context.transport.request(peer, messages.trace.kind, bytes, { timeoutMs: answerMsMax }),
-      );
-    } catch (error) {
-      if (error instanceof PeerRequestError) return {};
-      throw error;
-    }
+    return (
+      (await askPeer<Answer>(this.#context.transport, peer, messages.trace, question, answerMsMax)) ?? {}
+    );
   }
 }

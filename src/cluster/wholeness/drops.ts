@@ -10,6 +10,8 @@ import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { UnconfirmedWrites } from '../../replication/unconfirmed-writes.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
+import { within } from '../../runtime/within.ts';
 import { unconfirmedIdentityOf, unconfirmedKey, unconfirmedRange } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 
@@ -52,7 +54,7 @@ export class Drops {
   readonly #writes: UnconfirmedWrites;
   /** Notes on their way to the disk. */
   readonly #storing = new Map<string, Promise<void>>();
-  readonly #timers = new Set<() => void>();
+  readonly #timers = new Timers();
   #isConfirming = false;
   #isClosed = false;
 
@@ -89,9 +91,9 @@ export class Drops {
   /** Confirms the last writes. Otherwise the node would keep a database that is deleted while it is away. */
   async close(): Promise<void> {
     if (this.#writes.hasNotes && !this.#context.isCutOff())
-      await this.#within(closingMsMax, this.#confirm(this.#writes.beginRound()));
+      await within(this.#context.clock, closingMsMax, this.#confirm(this.#writes.beginRound()));
     this.#isClosed = true;
-    for (const cancel of this.#timers) cancel();
+    this.#timers.cancelAll();
   }
 
   /** Whether the database is about to be dropped. */
@@ -123,12 +125,13 @@ export class Drops {
    * the database after a read barrier, because every drop comes after the write.
    */
   async #noteOrAsk(identity: string, storing: Promise<void>): Promise<void> {
-    const { peers, transport } = this.#context;
+    const { clock, peers, transport } = this.#context;
     const noted = storing.then(() => 'noted' as const);
     const ask = (peer: string) =>
       transport.request(peer, messages.dropQuestion.kind, Buffer.from(identity), { timeoutMs: answerMsMax });
     // The error of the disk is reported below, if no peer helps.
-    const early = await this.#within(
+    const early = await within(
+      clock,
       noteMsMax,
       noted.catch(() => undefined),
     );
@@ -142,7 +145,7 @@ export class Drops {
 
   /** Runs on the leader, before it logs the drop. */
   async announce(identity: string): Promise<void> {
-    const { peers, transport } = this.#context;
+    const { clock, peers, transport } = this.#context;
     const tell = (peer: string) =>
       transport
         .request(peer, messages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: answerMsMax })
@@ -150,7 +153,7 @@ export class Drops {
           // A node that has not heard the announcement decides by its notes.
           if (!(error instanceof PeerRequestError)) throw error;
         });
-    await this.#within(answerMsMax, Promise.all([this.#hear(identity), ...peers().map(tell)]));
+    await within(clock, answerMsMax, Promise.all([this.#hear(identity), ...peers().map(tell)]));
   }
 
   /** Ends the acknowledgements of a database that the log has dropped, and tells whether its replica has to stay. */
@@ -217,20 +220,7 @@ export class Drops {
     return this.#context.databases.nameOf(identity) !== undefined;
   }
 
-  /** Waits for the work, but no longer than this. */
-  #within(waitMs: number, work: Promise<unknown>): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.#context.clock.after(waitMs, () => resolve(undefined));
-      work.then(resolve, reject).finally(cancel);
-    });
-  }
-
   #after(delayMs: number, work: () => void): void {
-    if (this.#isClosed) return;
-    const cancel = this.#context.clock.after(delayMs, () => {
-      this.#timers.delete(cancel);
-      work();
-    });
-    this.#timers.add(cancel);
+    if (!this.#isClosed) this.#timers.after(this.#context.clock, delayMs, work);
   }
 }

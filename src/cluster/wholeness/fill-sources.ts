@@ -3,8 +3,7 @@
 import type { Databases } from '../../database/databases.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
-import { isObject, objectIn } from '../../peers/peer-json.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
+import { askPeer, isObject, jsonBytes } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { awaitedSource, isFilling, type RegionPlace, type Source } from '../../replication/wholeness.ts';
 import type { ClusterMember, LeaderServices } from '../../services/services.ts';
@@ -66,7 +65,7 @@ export class FillSources {
 
   constructor(context: FillSourcesContext) {
     this.#context = context;
-    context.inbox.answer(messages.wholeness, () => Buffer.from(JSON.stringify(this.#ownAnswer())));
+    context.inbox.answer(messages.wholeness, () => jsonBytes(this.#ownAnswer()));
   }
 
   /** Undefined while this node does not know the members. */
@@ -143,16 +142,7 @@ export class FillSources {
   }
 
   async #ask(peer: string): Promise<Answer | undefined> {
-    const { transport } = this.#context;
-    try {
-      const bytes = await transport.request(peer, messages.wholeness.kind, new Uint8Array(), {
-        timeoutMs: answerMsMax,
-      });
-      const { isWhole, regions } = objectIn(bytes);
-      return { isWhole: isWhole === true, regions: isObject(regions) ? regions : {} };
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error;
-      return undefined;
-    }
+    const told = await askPeer(this.#context.transport, peer, messages.wholeness, {}, answerMsMax);
+    return told && { isWhole: told.isWhole === true, regions: isObject(told.regions) ? told.regions : {} };
   }
 }

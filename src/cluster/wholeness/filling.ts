@@ -5,6 +5,7 @@ import { isFilling, nextStage } from '../../replication/wholeness.ts';
 import type { Log } from '../../runtime/log.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { FillSources, type FillSourcesContext, pulledDatabases } from './fill-sources.ts';
 
@@ -21,10 +22,10 @@ export interface FillingContext extends FillSourcesContext {
 export class Filling {
   readonly #context: FillingContext;
   readonly #sources: FillSources;
+  readonly #pauses = new Timers();
   #startedAt = 0;
   #isCatalogCurrent = false;
   #isClosed = false;
-  #wake: () => void = () => {};
 
   constructor(context: FillingContext) {
     this.#context = context;
@@ -42,7 +43,7 @@ export class Filling {
 
   close(): void {
     this.#isClosed = true;
-    this.#wake();
+    this.#pauses.fireAll();
   }
 
   get #isOver(): boolean {
@@ -58,7 +59,7 @@ export class Filling {
       this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
       if (!this.#isCatalogCurrent) await pause(clock, stepMs);
     }
-    this.#wake();
+    this.#pauses.fireAll();
   }
 
   async #run(): Promise<void> {
@@ -67,13 +68,7 @@ export class Filling {
       const before = stage.now;
       await succeeds(this.#step());
       if (this.#isOver || stage.now !== before) continue;
-      await new Promise<void>((resolve) => {
-        const cancel = clock.after(stepMs, resolve);
-        this.#wake = () => {
-          cancel();
-          resolve();
-        };
-      });
+      await this.#pauses.pause(clock, stepMs);
     }
   }
 
@@ -101,7 +96,7 @@ export class Filling {
 }
 
 /** False after an operating error, such as a missing leader or a full disk. `/readyz` names both, and the caller tries again. */
-async function succeeds(work: Promise<unknown>): Promise<boolean> {
+export async function succeeds(work: Promise<unknown>): Promise<boolean> {
   try {
     await work;
     return true;

@@ -82,15 +82,10 @@ export class Catalog implements StateMachine, GroupContent {
   }
 
   enterLineage(forced: LogPosition): Promise<void> {
-    return this.alone(async () => {
+    return this.log.alone(async () => {
       if (this.#forced?.term !== forced.term) await enterLineage(this.#context, this.#names, forced);
       this.#forced = forced;
     });
-  }
-
-  /** Runs work while no entries are applied. */
-  alone<Result>(work: () => Promise<Result>): Promise<Result> {
-    return this.log.alone(work);
   }
 
   /** The names that the group's databases have on this node. */
@@ -107,7 +102,7 @@ export class Catalog implements StateMachine, GroupContent {
     return isLogged(this.#context.databases.replication(name));
   }
 
-  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link alone}. */
+  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link AppliedLog.alone}. */
   stateInstalled(index: number): void {
     this.log.stateInstalled(index);
     this.#forced = undefined;

@@ -57,13 +57,15 @@ export class GroupAdministration {
     this.#caller = caller;
   }
 
-  async transfer(to: string | undefined): Promise<TransferOutcome> {
+  /** Makes the leader hand over, whichever node that is. `to` is a node's name; undefined: the voter whose log is furthest. */
+  async transferLeadership(to: string | undefined): Promise<TransferOutcome> {
     const target = to === undefined ? undefined : this.#memberNamed(to);
     if (to !== undefined && target === undefined) return 'no_such_voter';
     const answer = await this.#caller.askLeader({ op: 'transfer', to: target });
     return answer?.kind === 'transfer' ? answer.outcome : 'not_leader';
   }
 
+  /** Makes this node stand for leader. If another node leads, that one hands over first. */
   async promote(): Promise<PromotionOutcome> {
     const { desk, id, options, settings } = this.#home;
     const { leader, role } = this.#home.status();
@@ -77,7 +79,11 @@ export class GroupAdministration {
     return leads ? 'elected' : 'not_elected';
   }
 
-  async force(voters: readonly string[]): Promise<PromotionOutcome> {
+  /**
+   * This node goes on with these nodes (and itself) although the majority is lost, which is then fenced out. Entries that only
+   * the others had are given up until these come back.
+   */
+  async forcePromotion(voters: readonly string[]): Promise<PromotionOutcome> {
     const { desk, id, options, record, removal } = this.#home;
     // A removed node hears nothing from the others, so it looks alone to itself. It may not have asked yet whether it was
     // removed.
@@ -106,7 +112,8 @@ export class GroupAdministration {
     return desk.force({ term: forcedTerm(facts), members });
   }
 
-  async add({ name, kind, url }: Newcomer, beside: Beside = {}): Promise<AdmissionOutcome> {
+  /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
+  async addMember({ name, kind, url }: Newcomer, beside: Beside = {}): Promise<AdmissionOutcome> {
     if (this.#memberNamed(name) !== undefined) return 'already_so';
     const hello = await this.#acquainted(name);
     if (hello === undefined) return 'unreachable';
@@ -135,6 +142,7 @@ export class GroupAdministration {
     }
   }
 
+  /** Asks every member, within a second or so. */
   survey(): Promise<readonly SurveyedMember[]> {
     const { lastIndex, lastTerm, members, self } = this.#home.status();
     return Promise.all(
@@ -166,7 +174,11 @@ export class GroupAdministration {
     return this.#caller.changeMembers(vote, 'lagging');
   }
 
-  async remove(name: string): Promise<MembershipOutcome> {
+  /**
+   * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
+   * misses it.
+   */
+  async removeMember(name: string): Promise<MembershipOutcome> {
     const { leftBehind } = this.#home.status();
     const missing = leftBehind?.find((each) => each.id === name || each.name === name);
     const node = this.#memberNamed(name) ?? (missing?.id as NodeId | undefined);

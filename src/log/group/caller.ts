@@ -2,13 +2,13 @@
 
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { pause } from '../../runtime/pause.ts';
 import {
   type CallAnswer,
   decodeAnswer,
   decodeCall,
-  encodeCall,
   type GroupCall,
   type Hello,
   type Joining,
@@ -88,20 +88,15 @@ export class GroupCaller {
   }
 
   async serve(bytes: Uint8Array): Promise<Uint8Array> {
-    return encodeCall(await this.#answer(decodeCall(bytes)));
+    return jsonBytes(await this.#answer(decodeCall(bytes)));
   }
 
   async #ask(peer: string, call: GroupCall, timeoutMs: number): Promise<CallAnswer | undefined> {
+    const { transport } = this.#home.options;
     try {
-      const bytes = await this.#home.options.transport.request(
-        peer,
-        messages.groupCall.kind,
-        encodeCall(call),
-        {
-          timeoutMs,
-        },
+      return decodeAnswer(
+        await transport.request(peer, messages.groupCall.kind, jsonBytes(call), { timeoutMs }),
       );
-      return decodeAnswer(bytes);
     } catch (error) {
       if (error instanceof PeerRefusal) return undefined;
       if (!(error instanceof PeerRequestError)) throw error;

@@ -45,10 +45,6 @@ export type CallAnswer =
 const changeKinds: readonly unknown[] = ['add_learner', 'add_witness', 'promote_learner', 'move', 'remove'];
 const memberKinds: readonly unknown[] = ['voter', 'witness', 'learner'];
 
-export function encodeCall(value: GroupCall | CallAnswer): Uint8Array {
-  return Buffer.from(JSON.stringify(value));
-}
-
 /** @throws PeerRefusal */
 export function decodeCall(bytes: Uint8Array): GroupCall {
   const { op, joining, to, change } = objectIn(bytes);

@@ -12,7 +12,9 @@
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { GarbageError } from '../../peers/peer-frames.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import type { NodeId } from '../../replication/strategy.ts';
+import { bodyKinds, payloadOf } from './driver-log.ts';
 import { diskDigits, diskOf, isNodeId, isPeerUrl } from './node-id.ts';
 import type { Entry, EntryBody, LogPosition, Member, Membership, StatePoint } from './raft/entry.ts';
 import { asIndex, asTerm } from './raft/entry.ts';
@@ -32,7 +34,6 @@ const kinds: readonly RaftMessage['kind'][] = [
 ];
 const reasons: readonly CandidacyReason[] = ['timeout', 'transfer', 'appointment'];
 const proofs = ['quorum', 'lease'] as const;
-const bodyKinds: readonly EntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
 const memberKinds: readonly unknown[] = ['voter', 'witness', 'learner'];
 
 const stampBytes = 1 + 2 * diskDigits + 2 * 6;
@@ -90,20 +91,7 @@ function pick<Value>(values: readonly Value[], code: number): Value {
 
 function payloadsOf(message: RaftMessage): Uint8Array[] {
   if (message.kind === 'append_request') return message.entries.map(({ body }) => payloadOf(body));
-  return message.kind === 'state_offer' ? [encodeJson(message.point)] : [];
-}
-
-function payloadOf(body: EntryBody): Uint8Array {
-  switch (body.kind) {
-    case 'data':
-      return body.data;
-    case 'epoch':
-      return Buffer.from(body.leader);
-    case 'membership':
-      return encodeJson(body.membership);
-    case 'withheld':
-      return new Uint8Array(0);
-  }
+  return message.kind === 'state_offer' ? [jsonBytes(message.point)] : [];
 }
 
 function writeFields(writer: ByteWriter, message: RaftMessage, payloads: readonly Uint8Array[]): ByteWriter {
@@ -229,10 +217,6 @@ function bodyOf(kind: EntryBody['kind'], payload: Uint8Array): EntryBody {
 
 function readPosition(reader: ByteReader): LogPosition {
   return { index: asIndex(reader.u48()), term: asTerm(reader.u48()) };
-}
-
-function encodeJson(value: unknown): Uint8Array {
-  return Buffer.from(JSON.stringify(value));
 }
 
 function decodeJson(bytes: Uint8Array): Readonly<Record<string, unknown>> {

@@ -42,7 +42,8 @@ const NUMBER_BYTES = 6;
 const PREFIX_BYTES = 6;
 const HEADER_BYTES = 1 + NUMBER_BYTES;
 
-const bodyKinds: readonly EntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
+/** The code of a kind is its place in this list, on the disk and in messages. */
+export const bodyKinds: readonly EntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -234,7 +235,7 @@ function putEntry(key: Uint8Array, { term, body }: Entry): Operation {
   return { kind: 'put', key, value, tail };
 }
 
-function payloadOf(body: EntryBody): Uint8Array {
+export function payloadOf(body: EntryBody): Uint8Array {
   switch (body.kind) {
     case 'data':
       return body.data;

@@ -21,13 +21,7 @@ import type { NodeId } from '../../replication/strategy.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import type { Operation, Store } from '../../store/store.ts';
-import {
-  type AdmissionOutcome,
-  type Beside,
-  GroupAdministration,
-  type Newcomer,
-  type SurveyedMember,
-} from './administration.ts';
+import { GroupAdministration } from './administration.ts';
 import { GroupCaller } from './caller.ts';
 import { decodeLetter } from './codec.ts';
 import { GroupHome } from './home.ts';
@@ -41,13 +35,7 @@ import {
   type StatePoint,
   type Term,
 } from './raft/entry.ts';
-import type {
-  MembershipOutcome,
-  PromotionOutcome,
-  ProposalRejection,
-  RoleName,
-  TransferOutcome,
-} from './raft/events.ts';
+import type { ProposalRejection, RoleName } from './raft/events.ts';
 import { statePoint } from './raft/raft.ts';
 import type { CommittedMembership, Removal } from './removal.ts';
 import type { FetchedState, WatchPersist } from './replica.ts';
@@ -139,7 +127,7 @@ export interface ReadBarrier {
   readonly by: 'quorum' | 'lease';
 }
 
-export interface Group {
+export interface Group extends Pick<GroupAdministration, keyof GroupAdministration> {
   status(): GroupStatus;
   /** Replaces the disk's uuid in the id of this member after the disk lost writes; undefined: it lost none. */
   renewedDisk(): string | undefined;
@@ -169,25 +157,6 @@ export interface Group {
   onChange(listener: (status: GroupStatus) => void): () => void;
   /** The members of the group, for a node that may have been removed; undefined: this node is no member itself. */
   committedMembership(): CommittedMembership | undefined;
-  /** Makes the leader hand over, whichever node that is. `to` is a node's name; undefined: the voter whose log is furthest. */
-  transferLeadership(to: string | undefined): Promise<TransferOutcome>;
-  /** Makes this node stand for leader. If another node leads, that one hands over first. */
-  promote(): Promise<PromotionOutcome>;
-  /**
-   * This node goes on with these nodes (and itself) although the majority is lost, which is then fenced out. Entries that only
-   * the others had are given up until these come back.
-   */
-  forcePromotion(voters: readonly string[]): Promise<PromotionOutcome>;
-  /** Asks every member, within a second or so. */
-  survey(): Promise<readonly SurveyedMember[]>;
-  /** Takes a node in, whichever node leads. The new node must be reachable, also from here. */
-  addMember(newcomer: Newcomer, beside?: Beside): Promise<AdmissionOutcome>;
-  promoteLearner(name: string, beside?: Beside): Promise<MembershipOutcome>;
-  /**
-   * Removes a member. A leader that is removed leads until that is committed. After that there is no leader until another member
-   * misses it.
-   */
-  removeMember(name: string): Promise<MembershipOutcome>;
   /**
    * The facts that a node needs to install the state that is applied here through `index`; undefined: they are not known here.
    */
@@ -268,25 +237,24 @@ export interface GroupOptions {
 export async function openGroup(options: GroupOptions): Promise<Group> {
   const home = new GroupHome(options, { ...groupDefaults, ...options.settings });
   await home.open();
-  const group = new NodeGroup(home);
+  const group = new NodeGroup(home, new GroupCaller(home));
   await group.start();
   return group;
 }
 
-class NodeGroup implements Group {
+class NodeGroup extends GroupAdministration implements Group {
   readonly #home: GroupHome;
   readonly #caller: GroupCaller;
-  readonly #administration: GroupAdministration;
   readonly #upkeep: GroupUpkeep;
   /** The peers whose process has ended, and that have not been heard since. */
   readonly #gone = new Set<string>();
   #onGone: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(home: GroupHome) {
+  constructor(home: GroupHome, caller: GroupCaller) {
+    super(home, caller);
     this.#home = home;
-    this.#caller = new GroupCaller(home);
-    this.#administration = new GroupAdministration(home, this.#caller);
+    this.#caller = caller;
     this.#upkeep = new GroupUpkeep(home, this.#caller);
   }
 
@@ -346,34 +314,6 @@ class NodeGroup implements Group {
 
   onChange(listener: (status: GroupStatus) => void): () => void {
     return this.#home.onChange(listener);
-  }
-
-  transferLeadership(to: string | undefined): Promise<TransferOutcome> {
-    return this.#administration.transfer(to);
-  }
-
-  promote(): Promise<PromotionOutcome> {
-    return this.#administration.promote();
-  }
-
-  forcePromotion(voters: readonly string[]): Promise<PromotionOutcome> {
-    return this.#administration.force(voters);
-  }
-
-  survey(): Promise<readonly SurveyedMember[]> {
-    return this.#administration.survey();
-  }
-
-  addMember(newcomer: Newcomer, beside?: Beside): Promise<AdmissionOutcome> {
-    return this.#administration.add(newcomer, beside);
-  }
-
-  promoteLearner(name: string, beside?: Beside): Promise<MembershipOutcome> {
-    return this.#administration.promoteLearner(name, beside);
-  }
-
-  removeMember(name: string): Promise<MembershipOutcome> {
-    return this.#administration.remove(name);
   }
 
   statePoint(index: number): StatePoint | undefined {

@@ -15,6 +15,7 @@
 
 import { failure, type TercetError } from '../../errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
 import { atTurnEnd } from '../../runtime/turn-end.ts';
 import type { ReadAnswer } from './desk.ts';
 import type { ReadBarrier } from './group.ts';
@@ -46,7 +47,7 @@ interface Waiter {
 export class GroupReads {
   readonly #options: ReadsOptions;
   readonly #waiters = new Set<Waiter>();
-  readonly #pauses = new Set<() => void>();
+  readonly #pauses = new Timers();
   #settling: { readonly index: number; readonly callback: () => void }[] = [];
   #awaiting = 0;
   #asking: Promise<ReadAnswer> | undefined;
@@ -172,7 +173,7 @@ export class GroupReads {
 
   /** Makes refused reads ask again now. */
   leaderChanged(): void {
-    for (const end of [...this.#pauses]) end();
+    this.#pauses.fireAll();
   }
 
   close(): void {
@@ -194,15 +195,6 @@ export class GroupReads {
 
   /** The pause ends early when another node leads, or when the group is closed. */
   #pause(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = () => {
-        cancel();
-        this.#pauses.delete(end);
-        resolve();
-      };
-      const cancel = this.#options.clock.after(delayMs, end);
-      this.#pauses.add(end);
-      if (this.#isClosed) end();
-    });
+    return this.#isClosed ? Promise.resolve() : this.#pauses.pause(this.#options.clock, delayMs);
   }
 }

@@ -95,10 +95,6 @@ export function decodePiece(bytes: Uint8Array): Piece {
   return { isLast, records };
 }
 
-export function encodeJson(value: StateRequest | OpenedState): Uint8Array {
-  return Buffer.from(JSON.stringify(value));
-}
-
 /** @throws PeerRefusal */
 export function decodeOpened(bytes: Uint8Array): OpenedState {
   const value = objectIn(bytes);

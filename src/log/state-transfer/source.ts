@@ -13,6 +13,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { DatabaseKeys, databaseRange, keyKinds, suffixOf } from '../../store/keys.ts';
@@ -24,7 +25,6 @@ import { ChangesSince, type DatabaseOnDisk } from './changes.ts';
 import {
   type DatabasePosition,
   decodeRequest,
-  encodeJson,
   encodePiece,
   type OfferedDatabase,
   recordBytes,
@@ -129,7 +129,7 @@ export class StateSource {
       const session = this.#begin(databases, changes);
       this.#sessions.set(from, session);
       this.#expect(from, session);
-      return encodeJson({ session: session.number, point, databases });
+      return jsonBytes({ session: session.number, point, databases });
     });
   }
 

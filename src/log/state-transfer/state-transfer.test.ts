@@ -226,7 +226,7 @@ describe('A state on its way', () => {
     await fill(ledger, 'a');
     await log.settled();
     let isApplying = true;
-    const applying = leader.catalog.alone(async () => {
+    const applying = leader.catalog.log.alone(async () => {
       for (let turn = 0; turn < 300; turn += 1) await nextTurn();
       isApplying = false;
     });

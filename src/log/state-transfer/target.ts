@@ -16,8 +16,10 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { AppliedLog } from '../catalog/applied-log.ts';
@@ -29,7 +31,6 @@ import {
   type DatabasePosition,
   decodeOpened,
   decodePiece,
-  encodeJson,
   type OpenedState,
   type StateRequest,
 } from './codec.ts';
@@ -67,10 +68,11 @@ const attemptsMax = 40;
 
 export class StateTarget {
   readonly #context: StateTargetContext;
+  readonly #pauses = new Timers();
   #need: StateNeed | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
-  #wake: () => void = () => {};
+  #abandonQuestion: () => void = () => {};
 
   constructor(context: StateTargetContext) {
     this.#context = context;
@@ -89,12 +91,13 @@ export class StateTarget {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#wake();
+    this.#abandonQuestion();
+    this.#pauses.fireAll();
     await this.#running;
   }
 
   async #run(): Promise<void> {
-    const { log } = this.#context;
+    const { clock, log } = this.#context;
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       const need = this.#need;
       if (need === undefined || this.#isClosed) break;
@@ -104,7 +107,7 @@ export class StateTarget {
         this.#need = undefined;
       } catch (cause) {
         log.warn({ err: cause, from: need.from, attempt }, 'the state of the group could not be fetched');
-        await this.#pause();
+        if (!this.#isClosed) await this.#pauses.pause(clock, retryMs);
       }
     }
     this.#need = undefined;
@@ -212,21 +215,10 @@ export class StateTarget {
     return new Promise((resolve, reject) => {
       const closing = failure('service_unavailable', 'The node is closing.');
       if (this.#isClosed) return reject(closing);
-      this.#wake = () => reject(closing);
+      this.#abandonQuestion = () => reject(closing);
       // The copy lets the rest of the received buffer be freed, and does not change with it.
-      const answer = this.#context.request(peer, encodeJson(request), timeoutMs);
+      const answer = this.#context.request(peer, jsonBytes(request), timeoutMs);
       answer.then((bytes) => resolve(new Uint8Array(bytes)), reject);
-    });
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#context.clock.after(retryMs, () => resolve());
-      this.#wake = () => {
-        cancel();
-        resolve();
-      };
-      if (this.#isClosed) this.#wake();
     });
   }
 }

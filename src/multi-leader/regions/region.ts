@@ -10,6 +10,7 @@
 
 import type { Addresses } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/copy-progress.ts';
+import { succeeds } from '../../cluster/wholeness/filling.ts';
 import type { NodeStage } from '../../cluster/wholeness/stage.ts';
 import type { Topology } from '../../config.ts';
 import { limits } from '../../config.ts';
@@ -19,6 +20,7 @@ import type { Writes } from '../../database/writing/writes.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { regionGroup } from '../../log/group/kinds.ts';
 import { nodeIdOf } from '../../log/group/node-id.ts';
+import { Leadership } from '../../log/leadership.ts';
 import { type LogContext, ReplicatedLog } from '../../log/replicated-log.ts';
 import { shownStatus } from '../../log/shown-status.ts';
 import { catalogAck } from '../../log/writes/command-log.ts';
@@ -82,7 +84,7 @@ export class Region implements RegionServices {
     this.#context = context;
     const { addresses, clock, inbox, transport } = context;
     this.#replicated = new ReplicatedLog('region', context);
-    this.leadership = this.#replicated.leadership;
+    this.leadership = new Leadership({ ...context, group: () => this.#replicated.group });
     this.#links = new RegionLinks({
       self: context.self,
       topology: context.topology ?? 'all',
@@ -428,14 +430,9 @@ export class Region implements RegionServices {
   async #isRestKnown(): Promise<boolean> {
     if (!this.#context.transport.takesPeers || !(await lacksDatabases(this.#replicas, regionGroup)))
       return true;
-    try {
-      await this.#open.group.readBarrier();
-      return true;
-    } catch (cause) {
-      if (!(cause instanceof TercetError)) throw cause;
-      this.#tell('the node has writes of its former region to databases that the cluster has to name first');
-      return false;
-    }
+    if (await succeeds(this.#open.group.readBarrier())) return true;
+    this.#tell('the node has writes of its former region to databases that the cluster has to name first');
+    return false;
   }
 
   /** Members that are in another region now, or not in the cluster any more. */
@@ -509,13 +506,8 @@ export class Region implements RegionServices {
   /** Resolves once the cluster's log is applied here through this index, or the node closes. */
   async #clusterApplied(index: number): Promise<void> {
     while (!this.#isClosing) {
-      try {
-        await this.#open.group.appliedThrough(index, clusterAppliedMsMax);
-        return;
-      } catch (cause) {
-        if (!(cause instanceof TercetError)) throw cause;
-        this.#tell(`waits for the cluster's log, which has a database that the region writes to`);
-      }
+      if (await succeeds(this.#open.group.appliedThrough(index, clusterAppliedMsMax))) return;
+      this.#tell(`waits for the cluster's log, which has a database that the region writes to`);
     }
     throw failure('service_unavailable', 'The node is closing.');
   }

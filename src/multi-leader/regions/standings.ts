@@ -4,8 +4,7 @@ import type { CommittedMembership } from '../../log/group/removal.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { objectIn } from '../../peers/peer-json.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
+import { askPeer, jsonBytes, objectIn } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { atNextBeat } from '../../runtime/beat.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -79,9 +78,8 @@ export class Standings {
     const { membership, own } = this.#context;
     const { op } = objectIn(bytes);
     // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
-    if (op === 'standing')
-      return Buffer.from(JSON.stringify({ ...own(), readsMarks: true, readsLimit: true }));
-    if (op === 'membership') return Buffer.from(JSON.stringify({ membership: membership() }));
+    if (op === 'standing') return jsonBytes({ ...own(), readsMarks: true, readsLimit: true });
+    if (op === 'membership') return jsonBytes({ membership: membership() });
     throw new PeerRefusal('not a question about regions');
   }
 
@@ -113,18 +111,8 @@ export class Standings {
   }
 
   /** Undefined: the peer does not answer. */
-  async #ask(peer: string, question: Question): Promise<Readonly<Record<string, unknown>> | undefined> {
-    try {
-      const bytes = Buffer.from(JSON.stringify(question));
-      return objectIn(
-        await this.#context.transport.request(peer, messages.regionStanding.kind, bytes, {
-          timeoutMs: answerMsMax,
-        }),
-      );
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error;
-      return undefined;
-    }
+  #ask(peer: string, question: Question) {
+    return askPeer(this.#context.transport, peer, messages.regionStanding, question, answerMsMax);
   }
 }
 

@@ -3,6 +3,7 @@
 import type { BlobReference } from '../../database/model.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { messages } from '../../peers/messages.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { Room } from '../../runtime/room.ts';
 import type { Batch, News, Reach } from '../core/stream-model.ts';
@@ -115,8 +116,7 @@ export class RemoteSource {
 
   async #ask<Name extends keyof Questions>(name: Name, question: Questions[Name]): Promise<Answer<Name>> {
     this.#signal.throwIfAborted();
-    const bytes = Buffer.from(JSON.stringify(question));
-    const answer = await this.#transport.request(this.#peer, messages[name].kind, bytes, {
+    const answer = await this.#transport.request(this.#peer, messages[name].kind, jsonBytes(question), {
       timeoutMs: this.#timeoutMs,
     });
     this.#signal.throwIfAborted();

@@ -8,6 +8,7 @@ import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import type { Part } from '../../runtime/parts.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
 import type { CopiedDatabases } from '../copied-databases.ts';
 import { ChangedDatabases } from '../core/changed-databases.ts';
 import type { DatabaseNews } from '../core/stream-model.ts';
@@ -41,7 +42,7 @@ export interface StreamSourceContext {
 export class StreamSource implements Part {
   readonly #context: StreamSourceContext;
   readonly #changed: ChangedDatabases;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting = new Timers();
   #isClosed = false;
 
   constructor(context: StreamSourceContext) {
@@ -63,14 +64,14 @@ export class StreamSource implements Part {
 
   close(): void {
     this.#isClosed = true;
-    for (const wake of this.#waiting) wake();
+    this.#waiting.fireAll();
   }
 
   #note(identity: string): void {
     const replica = this.#context.copied.replicas.get(identity);
     if (replica === undefined) return;
     this.#changed.note(identity, replica.place);
-    for (const wake of this.#waiting) wake();
+    this.#waiting.fireAll();
   }
 
   #answer<Name extends keyof Questions>(
@@ -119,15 +120,7 @@ export class StreamSource implements Part {
   }
 
   async #nextChange(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const wake = () => {
-        cancel();
-        this.#waiting.delete(wake);
-        resolve();
-      };
-      const cancel = this.#context.clock.after(waitMsMax, wake);
-      this.#waiting.add(wake);
-    });
+    await this.#waiting.pause(this.#context.clock, waitMsMax);
     // The clients of the commit get their answers first.
     await nextTurn();
   }

@@ -45,7 +45,7 @@ export async function bringBack(
 ): Promise<void> {
   const { catalog, databases, log, store } = context;
   // A fetched state may just be replacing the data here, and the entries left the log with it. This waits until that is done.
-  await catalog.alone(async () => undefined);
+  await catalog.log.alone(async () => undefined);
   const former = formerLogOf(store, epoch);
   const common = former?.through.term === epoch ? former.through.index : 0;
   const own = entries.filter(({ index }) => index > common);

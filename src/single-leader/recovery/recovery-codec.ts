@@ -52,10 +52,6 @@ export function decodeLate(bytes: Uint8Array): Late {
   return { epoch, identity, command };
 }
 
-export function encodeLateAnswer(answer: LateAnswer): Uint8Array {
-  return Buffer.from(JSON.stringify(answer));
-}
-
 /** @throws PeerRefusal */
 export function decodeLateAnswer(bytes: Uint8Array): LateAnswer {
   const { except, kind } = objectIn(bytes);

@@ -16,10 +16,11 @@ import { formerLogOperations } from '../../log/catalog/former-log.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
 import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
 import { messages } from '../../peers/messages.ts';
+import { jsonBytes } from '../../peers/peer-json.ts';
 import { bringBack as bring } from './bringing-back.ts';
 import { RecoveredArrivals } from './recovered-arrivals.ts';
 import { worthRecovering } from './recovery.ts';
-import { decodeLate, decodeLateAnswer, encodeLate, encodeLateAnswer, type Late } from './recovery-codec.ts';
+import { decodeLate, decodeLateAnswer, encodeLate, type Late } from './recovery-codec.ts';
 
 const ack: AckSettings = { policy: 'async', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const epoch = 3;
@@ -74,7 +75,7 @@ async function bringBack(
         ...late,
         identity: late.identity === old?.ledger.incarnation ? ledger.incarnation : late.identity,
       };
-      return decodeLateAnswer(encodeLateAnswer(await arrivals.take(decodeLate(encodeLate(told)))));
+      return decodeLateAnswer(jsonBytes(await arrivals.take(decodeLate(encodeLate(told)))));
     },
   };
   await bring(context, entries, { epoch, lineage: log.lineage });

@@ -1,0 +1,31 @@
+import type { Clock } from './ports.ts';
+
+/** The pending timers of one part, so that it can end all of them at once. */
+export class Timers {
+  /** The work of each timer, by the function that cancels it. */
+  readonly #pending = new Map<() => void, () => void>();
+
+  after(clock: Clock, delayMs: number, work: () => void): void {
+    const fire = () => {
+      cancel();
+      this.#pending.delete(cancel);
+      work();
+    };
+    const cancel = clock.after(delayMs, fire);
+    this.#pending.set(cancel, fire);
+  }
+
+  /** A pause that {@link fireAll} ends early. */
+  pause(clock: Clock, delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.after(clock, delayMs, resolve));
+  }
+
+  fireAll(): void {
+    for (const fire of [...this.#pending.values()]) fire();
+  }
+
+  cancelAll(): void {
+    for (const cancel of this.#pending.keys()) cancel();
+    this.#pending.clear();
+  }
+}
