@@ -7,10 +7,10 @@
 import { limits } from '../config.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { filterWish } from '../services/functions.ts';
 import type { ReplicationEndpoint } from './endpoint.ts';
 import { type EndSpec, type ReplicationRequest, replicationIdOf } from './replication-request.ts';
-import { isObject } from './transfer-document.ts';
 
 /** The id of the `_local` documents, for the filter function that the source has now. */
 export async function checkpointIdOf(
@@ -40,10 +40,10 @@ async function filterCode(
   if (filter === undefined || (filter.name.startsWith('_') && filter.name !== '_view')) return undefined;
   const { design, kind, name } = filterWish(filter.name, filter.parameters.view);
   const document = await source.readDesign(design, signal);
-  if (!isObject(document)) return undefined;
+  if (!isJsonObject(document)) return undefined;
   const path = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
   const code = path.reduce<unknown>(
-    (value, member) => (isObject(value) ? value[member] : undefined),
+    (value, member) => (isJsonObject(value) ? value[member] : undefined),
     document,
   );
   if (typeof code === 'string' && !/\b(?:require|this)\b/.test(code)) return code;

@@ -169,6 +169,11 @@ export function checkpointChanged(shownName: string): EndpointFault {
   );
 }
 
+/** A proxy or a restart may cause a malformed reply, so the fault is transient. */
+export function badReply(reason: string): EndpointFault {
+  return new EndpointFault('transient', 'bad_reply', reason);
+}
+
 /** The source does not have the filter function that the replication names. */
 export function filterMissing(shownName: string, filter: string): EndpointFault {
   return new EndpointFault('fatal', 'bad_request', `${shownName} has no filter ${filter}`);

@@ -9,6 +9,7 @@ import type { DesignFunctions } from '../services/functions.ts';
 import type { Wholeness } from '../services/wholeness.ts';
 import { isPulled } from '../strategies.ts';
 import type { ReplicationEndpoint } from './endpoint.ts';
+import type { RemoteAddress } from './http-client.ts';
 import { HttpEndpoint } from './http-endpoint.ts';
 import { LocalEndpoint } from './local-endpoint.ts';
 import { type EndSpec, identityOf, type ReplicationRequest } from './replication-request.ts';
@@ -74,20 +75,15 @@ function createEnd(end: EndSpec, { request, context, isTarget }: EndOptions): Re
   const selection = isTarget ? {} : request.selection;
   const create = isTarget && request.createTarget;
   const { connectionsMax, idleMs } = request;
-  const pace = { idleMs, connectionsMax, trust: context.trust };
-  if (end.kind === 'local') {
-    const { databases, functions, led } = context;
-    const url = led?.urlOf(end.name);
-    if (url !== undefined) {
-      const address = { url, headers: {}, prove: context.peerHeaders };
-      return new HttpEndpoint({ address, identity, selection, create, ...pace });
-    }
-    const createDatabase = create ? (led?.create ?? createHere(databases)) : undefined;
-    return new LocalEndpoint({ databases, functions, name: end.name, identity, selection, createDatabase });
-  }
+  const { databases, functions, led, trust } = context;
+  const overHttp = (address: RemoteAddress) =>
+    new HttpEndpoint({ address, identity, selection, create, idleMs, connectionsMax, trust });
   // A replication uses only the given credentials, even when the URL is that of a peer.
-  const address = { url: end.url, headers: end.headers };
-  return new HttpEndpoint({ address, identity, selection, create, ...pace });
+  if (end.kind === 'remote') return overHttp({ url: end.url, headers: end.headers });
+  const url = led?.urlOf(end.name);
+  if (url !== undefined) return overHttp({ url, headers: {}, prove: context.peerHeaders });
+  const createDatabase = create ? (led?.create ?? createHere(databases)) : undefined;
+  return new LocalEndpoint({ databases, functions, name: end.name, identity, selection, createDatabase });
 }
 
 function createHere(databases: Databases): (name: string) => Promise<void> {

@@ -11,9 +11,10 @@ import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { readJsonText } from '../document/json/json-text.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
-import { ContentFault, EndpointFault } from './endpoint.ts';
+import { badReply, ContentFault, EndpointFault } from './endpoint.ts';
 import { movedDatabase, pathIn, redirectStatuses } from './redirects.ts';
 
 /** The address of a remote database, and the credentials for it. */
@@ -53,6 +54,14 @@ export interface JsonReply {
 const replyBytesMax = 64_000_000;
 /** White space and control characters of ASCII are not greater than this. */
 const space = 0x20;
+
+/** 404 is retried too: a database may be deleted and created again, or be behind a proxy that is starting. */
+const retriedStatuses: ReadonlySet<number> = new Set([404, 408, 409, 425, 429]);
+
+export function whatWasSaid({ status, body }: JsonReply, doing: string): string {
+  const said = isJsonObject(body) ? `: ${String(body.error)}, ${String(body.reason)}` : '';
+  return `${doing} was answered ${status}${said}`.slice(0, 500);
+}
 
 export class ReplyTooLarge extends EndpointFault {
   constructor(shownName: string) {
@@ -98,23 +107,29 @@ export class HttpClient {
     return { status: reply.statusCode ?? 0, body: this.#parse(bytes, reply.statusCode ?? 0) };
   }
 
-  /** Sends a request and streams a reply with status 200. Other replies go to `refuse`, which must throw. */
-  stream(request: RemoteRequest, refuse: (reply: JsonReply) => never): AsyncIterable<Uint8Array> {
-    return this.#stream(request, refuse, 'identity');
+  /** @throws EndpointFault unless the status is one of success */
+  requireSuccess(reply: JsonReply, doing: string): void {
+    const { status } = reply;
+    if (status >= 200 && status < 300) return;
+    const reason = whatWasSaid(reply, `${doing} at ${this.#address.url}`);
+    if (status === 401) throw new EndpointFault('fatal', 'unauthorized', reason);
+    if (status === 403) throw new EndpointFault('fatal', 'forbidden', reason);
+    if (status >= 300 && status < 500 && !retriedStatuses.has(status))
+      throw new EndpointFault('fatal', 'bad_request', reason);
+    throw new EndpointFault('transient', 'failed', reason);
   }
 
-  /** Like {@link stream}, for the compressed bytes of a reply. Throws a ContentFault when the reply is not compressed. */
-  streamGzip(request: RemoteRequest, refuse: (reply: JsonReply) => never): AsyncIterable<Uint8Array> {
-    const headers = { ...request.headers, 'accept-encoding': 'gzip' };
-    return this.#stream({ ...request, headers }, refuse, 'gzip');
-  }
-
-  async *#stream(
+  /**
+   * Sends a request and streams a reply with status 200. Other replies go to `refuse`, which must throw. Throws a ContentFault
+   * when the reply has another encoding.
+   */
+  async *stream(
     request: RemoteRequest,
     refuse: (reply: JsonReply) => never,
     encoding: 'gzip' | 'identity',
   ): AsyncIterable<Uint8Array> {
-    const reply = await this.#exchange(request);
+    const headers = { ...request.headers, ...(encoding === 'gzip' && { 'accept-encoding': 'gzip' }) };
+    const reply = await this.#exchange({ ...request, headers });
     const status = reply.statusCode ?? 0;
     if (status !== 200) {
       const body = this.#parse(await this.#readAll(reply, request), status);
@@ -234,11 +249,7 @@ export class HttpClient {
     } catch {
       // An error page of a proxy is not JSON. Its status says enough.
       if (status !== 200) return undefined;
-      throw new EndpointFault(
-        'transient',
-        'bad_reply',
-        `${this.#address.url} answered something that is not JSON`,
-      );
+      throw badReply(`${this.#address.url} answered something that is not JSON`);
     }
   }
 

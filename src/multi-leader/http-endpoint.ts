@@ -1,15 +1,15 @@
 /**
  * A database of any Tercet, CouchDB or PouchDB server, over HTTP. Replies come from another system, so the
- * form of each one is checked. A malformed reply counts as a transient fault, because a proxy or a restart may have
- * caused it.
+ * form of each one is checked.
  */
 
 import { limits } from '../config.ts';
 import { parseRevision } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
 import {
+  badReply,
   type ChangesPage,
   type ChangesRequest,
   type ChangesSelection,
@@ -24,22 +24,18 @@ import {
   type WantedRevisions,
   type WriteReport,
 } from './endpoint.ts';
-import { HttpClient, type JsonReply, type RemoteAddress } from './http-client.ts';
+import { HttpClient, type HttpClientOptions, type JsonReply, type RemoteAddress } from './http-client.ts';
 import { HttpFetcher } from './http-fetch.ts';
 import { HttpPusher } from './http-push.ts';
-import { isObject } from './transfer-document.ts';
 
-export interface HttpEndpointOptions {
+/** Changes feeds send heartbeats three times within `idleMs`. */
+export interface HttpEndpointOptions extends HttpClientOptions {
   readonly address: RemoteAddress;
   /** A stable name for the replication id. Default: the URL. */
   readonly identity?: string;
   readonly selection: ChangesSelection;
   /** Whether to create the database when it does not exist. */
   readonly create: boolean;
-  /** A connection that is silent for this time is closed. Changes feeds send heartbeats three times as often. */
-  readonly idleMs: number;
-  readonly connectionsMax: number;
-  readonly trust?: Trust | undefined;
 }
 
 export class HttpEndpoint implements ReplicationEndpoint {
@@ -47,7 +43,6 @@ export class HttpEndpoint implements ReplicationEndpoint {
   readonly identity: string;
   readonly #options: HttpEndpointOptions;
   readonly #client: HttpClient;
-  readonly #requireSuccess: (reply: JsonReply, doing: string) => void;
   readonly #fetcher: HttpFetcher;
   readonly #pusher: HttpPusher;
   /** The last known checkpoints in the `_local` documents; undefined when there is none. */
@@ -59,21 +54,20 @@ export class HttpEndpoint implements ReplicationEndpoint {
     this.identity = options.identity ?? url;
     this.#options = options;
     this.#client = new HttpClient(options.address, options);
-    this.#requireSuccess = successCheck(url);
-    this.#fetcher = new HttpFetcher(this.#client, this.#requireSuccess);
-    this.#pusher = new HttpPusher(this.#client, this.#requireSuccess);
+    this.#fetcher = new HttpFetcher(this.#client);
+    this.#pusher = new HttpPusher(this.#client);
   }
 
   async open(signal: AbortSignal): Promise<void> {
     const { url } = this.#options.address;
     if (this.#options.create) {
       const created = await this.#client.json({ method: 'PUT', path: '', signal });
-      if (created.status !== 412) this.#requireSuccess(created, 'creating the database');
+      if (created.status !== 412) this.#client.requireSuccess(created, 'creating the database');
     }
     const found = await this.#client.json({ method: 'GET', path: '', signal });
     if (found.status === 404) throw new EndpointFault('fatal', 'db_not_found', `could not open ${url}`);
-    this.#requireSuccess(found, 'opening the database');
-    if (!isObject(found.body)) throw new EndpointFault('transient', 'bad_reply', `${url} is not a database`);
+    this.#client.requireSuccess(found, 'opening the database');
+    if (!isJsonObject(found.body)) throw badReply(`${url} is not a database`);
     // Only pouchdb-server reports the adapter that stores a database.
     const isPouch = found.body.adapter !== undefined || found.body.backend_adapter !== undefined;
     this.#pusher.takesMultipart = !isPouch;
@@ -89,7 +83,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     const path = `/_local/${encodeURIComponent(id)}`;
     const reply = await this.#client.json({ method: 'GET', path, signal });
     if (reply.status === 404) return undefined;
-    this.#requireSuccess(reply, 'reading the checkpoint');
+    this.#client.requireSuccess(reply, 'reading the checkpoint');
     return reply.body;
   }
 
@@ -105,8 +99,8 @@ export class HttpEndpoint implements ReplicationEndpoint {
       signal,
     });
     if (reply.status === 409) throw checkpointChanged(this.shownName);
-    this.#requireSuccess(reply, 'writing the checkpoint');
-    const revision = isObject(reply.body) ? reply.body.rev : undefined;
+    this.#client.requireSuccess(reply, 'writing the checkpoint');
+    const revision = isJsonObject(reply.body) ? reply.body.rev : undefined;
     this.#known.set(id, knownCheckpoint({ ...body, _rev: revision }));
   }
 
@@ -119,8 +113,8 @@ export class HttpEndpoint implements ReplicationEndpoint {
 
   async newestSequence(signal: AbortSignal): Promise<string | undefined> {
     const reply = await this.#client.json({ method: 'GET', path: '', signal });
-    this.#requireSuccess(reply, 'reading the newest sequence');
-    const sequence = isObject(reply.body) ? reply.body.update_seq : undefined;
+    this.#client.requireSuccess(reply, 'reading the newest sequence');
+    const sequence = isJsonObject(reply.body) ? reply.body.update_seq : undefined;
     return sequence === undefined ? undefined : readSequence(sequence);
   }
 
@@ -132,7 +126,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     });
     // A gateway may offer a filter and hide its code. Reading the changes shows whether the filter exists.
     if ([401, 403, 404].includes(reply.status)) return undefined;
-    this.#requireSuccess(reply, 'reading the filter');
+    this.#client.requireSuccess(reply, 'reading the filter');
     return reply.body;
   }
 
@@ -147,7 +141,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     if (reply.status === 404 && selection.filter !== undefined) {
       throw filterMissing(address.url, selection.filter.name);
     }
-    this.#requireSuccess(reply, 'reading changes');
+    this.#client.requireSuccess(reply, 'reading changes');
     return readChangesPage(reply.body, request.limit);
   }
 
@@ -157,7 +151,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     const body = Buffer.from(`{${members.join(',')}}`);
     const reply = await this.#client.json({ method: 'POST', path: '/_revs_diff', body, signal });
     if (reply.status === 400 && named.size > 0) return this.#missingOfHalves(named, reply, signal);
-    this.#requireSuccess(reply, 'comparing revisions');
+    this.#client.requireSuccess(reply, 'comparing revisions');
     return readDifference(reply.body, named);
   }
 
@@ -172,7 +166,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     // A target that also refuses an empty question does not refuse because of the names.
     const probe = { method: 'POST', path: '/_revs_diff', body: Buffer.from('{}'), signal } as const;
     if ((await this.#client.json(probe)).status === refusal.status)
-      this.#requireSuccess(refusal, 'comparing revisions');
+      this.#client.requireSuccess(refusal, 'comparing revisions');
     if (named.size === 1) return named;
     const all = [...named];
     const half = all.length >> 1;
@@ -194,7 +188,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
     const reply = await this.#client.json({ method: 'POST', path: '/_ensure_full_commit', body, signal });
     // A target without this endpoint is durable when it answers a write, or never.
     if (reply.status === 405 || reply.status === 501) return;
-    this.#requireSuccess(reply, 'committing');
+    this.#client.requireSuccess(reply, 'committing');
   }
 
   close(): void {
@@ -209,30 +203,11 @@ interface KnownCheckpoint {
 }
 
 function knownCheckpoint(body: unknown): KnownCheckpoint | undefined {
-  if (!isObject(body)) return undefined;
+  if (!isJsonObject(body)) return undefined;
   const members = Object.entries(body).filter(([name]) => !name.startsWith('_'));
   const text = canonicalJson(Object.fromEntries(members), limits.jsonDepthMax);
   return { revision: typeof body._rev === 'string' ? body._rev : undefined, text };
 }
-
-function successCheck(url: string): (reply: JsonReply, doing: string) => void {
-  return (reply, doing) => {
-    if (reply.status >= 200 && reply.status < 300) return;
-    const said = isObject(reply.body) ? `: ${String(reply.body.error)}, ${String(reply.body.reason)}` : '';
-    const reason = `${doing} at ${url} was answered ${reply.status}${said}`.slice(0, 500);
-    if (reply.status === 401) throw new EndpointFault('fatal', 'unauthorized', reason);
-    if (reply.status === 403) throw new EndpointFault('fatal', 'forbidden', reason);
-    const wasRefused = reply.status >= 300 && reply.status < 500 && !retriedStatuses.has(reply.status);
-    throw new EndpointFault(
-      wasRefused ? 'fatal' : 'transient',
-      wasRefused ? 'bad_request' : 'failed',
-      reason,
-    );
-  };
-}
-
-/** 404 is retried too: a database may be deleted and created again, or be behind a proxy that is starting. */
-const retriedStatuses: ReadonlySet<number> = new Set([404, 408, 409, 425, 429]);
 
 function changesRequest(
   options: HttpEndpointOptions,
@@ -266,7 +241,8 @@ function changesRequest(
 }
 
 function readChangesPage(body: unknown, limit: number): ChangesPage {
-  if (!isObject(body) || !Array.isArray(body.results)) throw badReply('_changes is answered without results');
+  if (!isJsonObject(body) || !Array.isArray(body.results))
+    throw badReply('_changes is answered without results');
   if (body.results.length > limit) throw badReply('_changes is answered by more rows than asked for');
   const refused: Refusal[] = [];
   const rows = body.results.map((row) => readRow(row, refused));
@@ -284,11 +260,11 @@ function readChangesPage(body: unknown, limit: number): ChangesPage {
  * invalid.
  */
 function readRow(row: unknown, refused: Refusal[]): TransferChange {
-  if (!isObject(row) || typeof row.id !== 'string' || !Array.isArray(row.changes))
+  if (!isJsonObject(row) || typeof row.id !== 'string' || !Array.isArray(row.changes))
     throw badReply('a row is malformed');
   const revisions: string[] = [];
   for (const change of row.changes) {
-    const text: unknown = isObject(change) ? change.rev : undefined;
+    const text: unknown = isJsonObject(change) ? change.rev : undefined;
     if (typeof text !== 'string' || !/^\d+-/.test(text)) throw badReply('a row names a malformed revision');
     if (parseRevision(text) !== undefined) revisions.push(text);
     else
@@ -310,10 +286,10 @@ function readSequence(value: unknown): string {
 }
 
 function readDifference(body: unknown, named: WantedRevisions): WantedRevisions {
-  if (!isObject(body)) throw badReply('_revs_diff is not answered by an object');
+  if (!isJsonObject(body)) throw badReply('_revs_diff is not answered by an object');
   const missing = new Map<string, readonly string[]>();
   for (const [id, difference] of Object.entries(body)) {
-    const revisions = isObject(difference) ? difference.missing : undefined;
+    const revisions = isJsonObject(difference) ? difference.missing : undefined;
     const asked = named.get(id);
     if (asked === undefined || !Array.isArray(revisions))
       throw badReply('_revs_diff is answered by a malformed row');
@@ -324,8 +300,4 @@ function readDifference(body: unknown, named: WantedRevisions): WantedRevisions 
     );
   }
   return missing;
-}
-
-function badReply(reason: string): EndpointFault {
-  return new EndpointFault('transient', 'bad_reply', reason);
 }

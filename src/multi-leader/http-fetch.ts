@@ -3,9 +3,10 @@
  * GET for each document when the source has no `_bulk_get`.
  */
 
+import { isJsonObject } from '../document/json/json-values.ts';
 import {
+  badReply,
   ContentFault,
-  EndpointFault,
   type FetchedChunk,
   isRefusal,
   isTroubleOfTheEnd,
@@ -13,8 +14,8 @@ import {
   type TransferDocument,
   type WantedRevisions,
 } from './endpoint.ts';
-import { type HttpClient, type JsonReply, ReplyTooLarge } from './http-client.ts';
-import { isObject, type OpenAttachment, readTransferDocuments } from './transfer-document.ts';
+import { type HttpClient, type JsonReply, ReplyTooLarge, whatWasSaid } from './http-client.ts';
+import { type OpenAttachment, readTransferDocuments } from './transfer-document.ts';
 
 /** The size that one chunk should have, in bytes of documents. */
 const chunkBytesWanted = 2_000_000;
@@ -30,13 +31,11 @@ type Wanted = { readonly id: string; readonly rev: string };
 
 export class HttpFetcher {
   readonly #client: HttpClient;
-  readonly #requireSuccess: (reply: JsonReply, doing: string) => void;
   #revisionsPerChunk = chunkRevisionsFirst;
   #hasBulkGet = true;
 
-  constructor(client: HttpClient, requireSuccess: (reply: JsonReply, doing: string) => void) {
+  constructor(client: HttpClient) {
     this.#client = client;
-    this.#requireSuccess = requireSuccess;
   }
 
   async *fetch(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
@@ -77,7 +76,7 @@ export class HttpFetcher {
     if (bulkGetMissing.has(reply.status)) this.#hasBulkGet = false;
     // One document may have caused the status 500, so the documents are then read one by one.
     if (!this.#hasBulkGet || reply.status === 500) return undefined;
-    this.#requireSuccess(reply, 'reading documents');
+    this.#client.requireSuccess(reply, 'reading documents');
     return readBulkGet(reply.body, this.#openAttachment);
   }
 
@@ -103,9 +102,9 @@ export class HttpFetcher {
     const said = refusal(`reading the document was answered ${reply.status}`);
     if (refusedAlone.has(reply.status)) return { ...nothing, refused: wanted.map(said) };
     if (reply.status === 500) return { ...nothing, failed: wanted.map(said) };
-    this.#requireSuccess(reply, 'reading a document');
+    this.#client.requireSuccess(reply, 'reading a document');
     if (!Array.isArray(reply.body)) throw badReply('open_revs is not answered by an array');
-    const found = reply.body.filter((row) => isObject(row) && row.ok !== undefined);
+    const found = reply.body.filter((row) => isJsonObject(row) && row.ok !== undefined);
     const values = found.map((row) => row.ok);
     return readTransferDocuments(values, this.#openAttachment);
   }
@@ -113,18 +112,16 @@ export class HttpFetcher {
   readonly #openAttachment: OpenAttachment = ({ id, revision, name, form }, signal) => {
     const path = `/${encodeDocumentId(id)}/${name.split('/').map(encodeSegment).join('/')}?rev=${revision}`;
     const request = { method: 'GET', path, signal } as const;
-    return form === 'gzip'
-      ? this.#client.streamGzip(request, (reply) => this.#refuse(name, reply))
-      : this.#client.stream(request, (reply) => this.#refuse(name, reply));
+    const encoding = form === 'gzip' ? form : 'identity';
+    return this.#client.stream(request, (reply) => this.#refuse(name, reply), encoding);
   };
 
   /** Only a 404 with a JSON body is about the attachment. One without comes from a proxy in between. */
   #refuse(name: string, { status, body }: JsonReply): never {
-    const isGone = (status === 404 || status === 410) && isObject(body);
+    const isGone = (status === 404 || status === 410) && isJsonObject(body);
     if (!isGone && status !== 500 && !refusedAlone.has(status))
-      this.#requireSuccess({ status, body }, `reading attachment ${name}`);
-    const said = isObject(body) ? `: ${String(body.error)}, ${String(body.reason)}` : '';
-    throw new ContentFault(`reading attachment ${name} was answered ${status}${said}`.slice(0, 500));
+      this.#client.requireSuccess({ status, body }, `reading attachment ${name}`);
+    throw new ContentFault(whatWasSaid({ status, body }, `reading attachment ${name}`));
   }
 }
 
@@ -169,16 +166,16 @@ function nextChunkSize(documents: readonly TransferDocument[], current: number):
 }
 
 function readBulkGet(body: unknown, openAttachment: OpenAttachment): FetchedChunk {
-  if (!isObject(body) || !Array.isArray(body.results))
+  if (!isJsonObject(body) || !Array.isArray(body.results))
     throw badReply('_bulk_get is answered without results');
   const found: unknown[] = [];
   const refused: Refusal[] = [];
   const failed: Refusal[] = [];
   for (const result of body.results) {
-    if (!isObject(result) || !Array.isArray(result.docs))
+    if (!isJsonObject(result) || !Array.isArray(result.docs))
       throw badReply('_bulk_get is answered by a malformed result');
     for (const row of result.docs) {
-      if (!isObject(row)) throw badReply('_bulk_get is answered by a malformed row');
+      if (!isJsonObject(row)) throw badReply('_bulk_get is answered by a malformed row');
       if (row.ok !== undefined) found.push(row.ok);
       else readErrorRow(result.id, row.error, { refused, failed });
     }
@@ -196,7 +193,7 @@ function readErrorRow(
   error: unknown,
   lists: { readonly refused: Refusal[]; readonly failed: Refusal[] },
 ): void {
-  const { error: word, rev, reason } = isObject(error) ? error : {};
+  const { error: word, rev, reason } = isJsonObject(error) ? error : {};
   if (word === 'not_found' || word === 'missing' || word === undefined) return;
   const said = `reading the document was answered ${String(word)}, ${String(reason)}`.slice(0, 500);
   const isNamed = typeof id === 'string' && typeof rev === 'string';
@@ -212,8 +209,4 @@ function groupById(pairs: readonly Wanted[]): Map<string, string[]> {
     else group.push(rev);
   }
   return groups;
-}
-
-function badReply(reason: string): EndpointFault {
-  return new EndpointFault('transient', 'bad_reply', reason);
 }

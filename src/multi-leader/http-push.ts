@@ -4,17 +4,18 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { isJsonObject } from '../document/json/json-values.ts';
 import {
+  badReply,
   checkedContent,
-  EndpointFault,
   isRefusal,
   type TransferAttachment,
   type TransferDocument,
   type WriteReport,
 } from './endpoint.ts';
-import type { HttpClient, JsonReply } from './http-client.ts';
+import { type HttpClient, whatWasSaid } from './http-client.ts';
 import { encodeDocumentId } from './http-fetch.ts';
-import { isObject, writeTransferDocument } from './transfer-document.ts';
+import { writeTransferDocument } from './transfer-document.ts';
 import { WriteTally } from './write-tally.ts';
 
 /** A document whose attachments have at most this many bytes together is sent with others, its attachments as base64. */
@@ -26,11 +27,9 @@ export class HttpPusher {
   /** PouchDB's server crashes on a multipart body, so it gets large attachments inline. */
   takesMultipart = true;
   readonly #client: HttpClient;
-  readonly #requireSuccess: (reply: JsonReply, doing: string) => void;
 
-  constructor(client: HttpClient, requireSuccess: (reply: JsonReply, doing: string) => void) {
+  constructor(client: HttpClient) {
     this.#client = client;
-    this.#requireSuccess = requireSuccess;
   }
 
   async push(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {
@@ -63,10 +62,10 @@ export class HttpPusher {
     const body = bulkBody(rows.map((row) => row.json));
     const reply = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
     if (!refusesContent.has(reply.status) || (reply.status !== 413 && (await this.#refusesAll(signal)))) {
-      this.#requireSuccess(reply, 'writing documents');
+      this.#client.requireSuccess(reply, 'writing documents');
       readRows(reply.body, rows, tally);
     } else if (rows.length === 1) {
-      tally.refuse(rows[0]!.document, whatWasSaid(reply));
+      tally.refuse(rows[0]!.document, whatWasSaid(reply, writingOne));
     } else {
       const half = rows.length >> 1;
       await this.#pushBulk(rows.slice(0, half), tally, signal);
@@ -94,11 +93,12 @@ export class HttpPusher {
       }),
     );
     if (reply === undefined) return;
-    const error = isObject(reply.body) ? reply.body.error : undefined;
+    const error = isJsonObject(reply.body) ? reply.body.error : undefined;
     const wasRefused = reply.status !== 401 && typeof error === 'string' && isRefusal(error);
-    if (refusesContent.has(reply.status) || wasRefused) tally.refuse(document, whatWasSaid(reply));
-    else if (reply.status === 500) tally.fail(document, whatWasSaid(reply));
-    else this.#requireSuccess(reply, 'writing a document');
+    if (refusesContent.has(reply.status) || wasRefused)
+      tally.refuse(document, whatWasSaid(reply, writingOne));
+    else if (reply.status === 500) tally.fail(document, whatWasSaid(reply, writingOne));
+    else this.#client.requireSuccess(reply, 'writing a document');
   }
 }
 
@@ -107,13 +107,10 @@ interface BulkRow {
   readonly json: Buffer;
 }
 
+const writingOne = 'writing the document';
+
 /** Statuses by which a target refuses a request because of its content. */
 const refusesContent: ReadonlySet<number> = new Set([400, 413, 422]);
-
-function whatWasSaid({ status, body }: JsonReply): string {
-  const said = isObject(body) ? `: ${String(body.error)}, ${String(body.reason)}` : '';
-  return `writing the document was answered ${status}${said}`.slice(0, 500);
-}
 
 /** A target that reads JSON into objects sees names such as `10` first, and expects the parts in that order. */
 function inObjectOrder(document: TransferDocument): TransferDocument {
@@ -132,18 +129,16 @@ function bulkBody(documents: readonly Buffer[]): Buffer {
 }
 
 function readRows(body: unknown, sent: readonly BulkRow[], tally: WriteTally): void {
-  if (!Array.isArray(body))
-    throw new EndpointFault('transient', 'bad_reply', '_bulk_docs is not answered by an array');
+  if (!Array.isArray(body)) throw badReply('_bulk_docs is not answered by an array');
   for (const row of body) {
-    if (!isObject(row) || row.error === undefined || row.error === null) continue;
+    if (!isJsonObject(row) || row.error === undefined || row.error === null) continue;
     const error = String(row.error);
     const reason = `${error}: ${String(row.reason)}`.slice(0, 500);
     // A row need not name its revision. Then it means all sent revisions of the document.
     const meant = sent.filter(
       ({ document }) => document.id === row.id && (row.rev === undefined || row.rev === document.revision),
     );
-    if (meant.length === 0)
-      throw new EndpointFault('transient', 'bad_reply', `_bulk_docs could not write something: ${reason}`);
+    if (meant.length === 0) throw badReply(`_bulk_docs could not write something: ${reason}`);
     for (const { document } of meant) tally.rowFailed(document, error, reason);
   }
   tally.requireSomeSuccess(sent.length);

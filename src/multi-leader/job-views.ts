@@ -10,11 +10,6 @@ import type { CopyProgress } from './core/stream-model.ts';
 import type { EndSpec } from './replication-request.ts';
 import type { JobEvent, ScheduledJob } from './scheduler.ts';
 
-/** The name under which this node appears. */
-export interface ShownNode {
-  readonly name: string;
-}
-
 type Listed = Pick<ScheduledJob, 'addedAt' | 'id' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'>;
 
 /** One database of the stream from a peer. Clients see it as a replication of its own. */
@@ -36,7 +31,7 @@ export function shownEnd(end: EndSpec): string {
 }
 
 /** One row of /_scheduler/jobs. */
-export function jobView(job: Shown, node: ShownNode): object {
+export function jobView(job: Shown, node: string): object {
   return {
     database: job.origin.kind === 'document' ? '_replicator' : null,
     id: job.id,
@@ -48,7 +43,7 @@ export function jobView(job: Shown, node: ShownNode): object {
     ...(job.origin.kind === 'peer' ? { peer: job.origin.name } : {}),
     info: 'progress' in job ? streamedInfo(job) : infoOf(job),
     history: ('progress' in job ? streamedEvents(job) : job.events).map(eventView),
-    node: node.name,
+    node,
     start_time: isoSeconds(job.addedAt),
   };
 }
@@ -74,16 +69,6 @@ function refusalsView({ refusals }: Listed): object {
 
 function counters(state: ReplicatorState): object {
   const run = runOf(state);
-  return {
-    ...statisticsView(state),
-    changes_pending: run?.pending ?? null,
-    checkpointed_source_seq: run?.saved ?? null,
-    source_seq: run?.readThrough ?? null,
-    through_seq: run?.finishedThrough ?? null,
-  };
-}
-
-function statisticsView(state: ReplicatorState): object {
   const { statistics } = state;
   return {
     revisions_checked: statistics.revisionsChecked,
@@ -91,6 +76,10 @@ function statisticsView(state: ReplicatorState): object {
     docs_read: statistics.documentsRead,
     docs_written: statistics.documentsWritten,
     doc_write_failures: statistics.documentWriteFailures,
+    changes_pending: run?.pending ?? null,
+    checkpointed_source_seq: run?.saved ?? null,
+    source_seq: run?.readThrough ?? null,
+    through_seq: run?.finishedThrough ?? null,
   };
 }
 
@@ -124,12 +113,12 @@ function streamedEvents({
 }
 
 /** One row of /_active_tasks; undefined when the job does not run. */
-export function taskView(job: Shown, node: ShownNode) {
+export function taskView(job: Shown, node: string) {
   const counted = 'progress' in job ? streamedCounters(job) : job.job && counters(job.job.state);
   if (counted === undefined) return undefined;
   return {
     type: 'replication',
-    node: node.name,
+    node,
     pid: pidOf(job),
     database: job.origin.kind === 'document' ? '_replicator' : null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,

@@ -1,10 +1,12 @@
 /** Drives one replication. The pure core decides, two endpoints do the work, and the clock gives ticks. */
 
 import type { Clock, Random } from '../runtime/ports.ts';
+import { Timers } from '../runtime/timers.ts';
 import type { Checkpoint } from './core/checkpoint.ts';
 import { createReplicator, report, step } from './core/replicator.ts';
 import type {
   Effect,
+  Finding,
   Outcome,
   ReplicatorEvent,
   ReplicatorOptions,
@@ -68,16 +70,12 @@ interface BatchContent {
   documents: readonly TransferDocument[];
 }
 
-type Reply = Extract<ReplicatorEvent, { readonly attempt: number }>;
-/** The result of a piece of work. The attempt and the time are added when the core gets it. */
-type Finding = Reply extends infer One ? (One extends Reply ? Omit<One, 'attempt' | 'now'> : never) : never;
-
 export class ReplicationJob {
   /** Resolves once, when the replication has ended and both endpoints are closed. Never rejects. */
   readonly ended: Promise<JobEnd>;
   readonly #options: JobOptions;
   readonly #batches = new Map<number, BatchContent>();
-  readonly #timers = new Set<() => void>();
+  readonly #timers = new Timers();
   #state: ReplicatorState;
   /** The ends of the present attempt, or of the last one. */
   #ends: Ends | undefined;
@@ -117,12 +115,13 @@ export class ReplicationJob {
   }
 
   #perform(effect: Effect): void {
+    const { clock } = this.#options;
     switch (effect.kind) {
       case 'abandon':
         this.#abandon();
         return;
       case 'tick_after':
-        this.#wakeAfter(effect.delayMs);
+        this.#timers.after(clock, effect.delayMs, () => this.#tell({ kind: 'tick', now: clock.now() }));
         return;
       case 'end':
         this.#finish(effect.outcome);
@@ -137,7 +136,7 @@ export class ReplicationJob {
     const { clock } = this.#options;
     work
       .then(
-        (finding) => this.#tell({ ...finding, attempt, now: clock.now() } as Reply),
+        (finding) => this.#tell({ ...finding, attempt, now: clock.now() }),
         (error: unknown) => this.#fail(attempt, error),
       )
       .catch((defect: unknown) => {
@@ -203,7 +202,7 @@ export class ReplicationJob {
   }
 
   #checkTargetLater(attempt: number): void {
-    this.#after(targetCheckMs, async () => {
+    this.#timers.after(this.#options.clock, targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
         await this.#openEnds.target.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
@@ -349,22 +348,9 @@ export class ReplicationJob {
     this.#batches.clear();
   }
 
-  #wakeAfter(delayMs: number): void {
-    this.#after(delayMs, () => this.#tell({ kind: 'tick', now: this.#options.clock.now() }));
-  }
-
-  #after(delayMs: number, action: () => void): void {
-    const cancel = this.#options.clock.after(delayMs, () => {
-      this.#timers.delete(cancel);
-      action();
-    });
-    this.#timers.add(cancel);
-  }
-
   #finish(outcome: Outcome): void {
     const { clock } = this.#options;
-    for (const cancel of this.#timers) cancel();
-    this.#timers.clear();
+    this.#timers.cancelAll();
     this.#abort.abort();
     this.#ends?.close();
     const error = outcome.kind === 'failed' ? this.#lastFault?.error : undefined;

@@ -4,10 +4,10 @@ import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { limits } from '../config.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors.ts';
 import { replicationId } from './core/checkpoint.ts';
 import type { ChangesSelection } from './endpoint.ts';
-import { isObject } from './transfer-document.ts';
 
 export type EndSpec =
   | {
@@ -62,7 +62,7 @@ const refusedHeaders: ReadonlySet<string> = new Set([
 
 /** @throws TercetError `bad_request`, which names the wrong member */
 export function parseReplicationRequest(value: unknown): ReplicationRequest {
-  if (!isObject(value)) throw failure('bad_request', 'A replication must be a JSON object.');
+  if (!isJsonObject(value)) throw failure('bad_request', 'A replication must be a JSON object.');
   if (value.source_proxy !== undefined || value.target_proxy !== undefined || value.proxy !== undefined) {
     throw failure('bad_request', 'Replication through a proxy is not supported.');
   }
@@ -132,7 +132,7 @@ function parseEnd(value: unknown, name: 'source' | 'target'): EndSpec {
   if (typeof value === 'string') {
     return /^https?:\/\//i.test(value) ? parseRemote(value, {}, name) : parseLocalName(value, name);
   }
-  if (!isObject(value) || typeof value.url !== 'string') {
+  if (!isJsonObject(value) || typeof value.url !== 'string') {
     throw failure('bad_request', `\`${name}\` must be a database name, a URL, or an object with a \`url\`.`);
   }
   if (!/^https?:\/\//i.test(value.url))
@@ -166,7 +166,7 @@ function parseRemote(text: string, given: Readonly<Record<string, string>>, name
 
 function parseHeaders(value: unknown, name: string): Readonly<Record<string, string>> {
   if (value === undefined) return {};
-  if (!isObject(value)) throw failure('bad_request', `The \`headers\` of \`${name}\` must be an object.`);
+  if (!isJsonObject(value)) throw failure('bad_request', `The \`headers\` of \`${name}\` must be an object.`);
   const headers: [string, string][] = [];
   for (const [header, content] of Object.entries(value)) {
     if (
@@ -193,8 +193,8 @@ function isValidHeader(name: string, content: string): boolean {
 
 function parseAuth(value: unknown, name: string): Readonly<Record<string, string>> {
   if (value === undefined) return {};
-  const basic = isObject(value) ? value.basic : undefined;
-  if (!isObject(basic) || typeof basic.username !== 'string' || typeof basic.password !== 'string') {
+  const basic = isJsonObject(value) ? value.basic : undefined;
+  if (!isJsonObject(basic) || typeof basic.username !== 'string' || typeof basic.password !== 'string') {
     throw failure(
       'bad_request',
       `The \`auth\` of \`${name}\` must be {"basic":{"username":…,"password":…}}.`,
@@ -230,7 +230,7 @@ function parseSelection(value: Readonly<Record<string, unknown>>): ChangesSelect
     return { ...style, documentIds };
   }
   if (selector !== undefined && selector !== null) {
-    if (!isObject(selector)) throw failure('bad_request', '`selector` must be a JSON object.');
+    if (!isJsonObject(selector)) throw failure('bad_request', '`selector` must be a JSON object.');
     return { ...style, selector };
   }
   if (filter === undefined || filter === null) return style;
@@ -242,7 +242,7 @@ function parseSelection(value: Readonly<Record<string, unknown>>): ChangesSelect
 
 function parseParameters(value: unknown): Readonly<Record<string, string>> {
   if (value === undefined || value === null) return {};
-  if (!isObject(value)) throw failure('bad_request', '`query_params` must be a JSON object.');
+  if (!isJsonObject(value)) throw failure('bad_request', '`query_params` must be a JSON object.');
   return Object.fromEntries(
     Object.entries(value).map(([name, one]) => [name, typeof one === 'string' ? one : JSON.stringify(one)]),
   );

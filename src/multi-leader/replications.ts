@@ -1,5 +1,6 @@
 /** All replications of a node behind one interface: requests, documents, and their forms for clients. */
 
+import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors.ts';
 import type { ActiveTask, Principal, Replications } from '../services/services.ts';
 import type { Refusal } from './endpoint.ts';
@@ -8,7 +9,6 @@ import { jobView, replicationFigures, type StreamedDatabase, shownEnd, taskView 
 import { parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import { ReplicatorDocuments } from './replicator-documents.ts';
 import { Scheduler, type SchedulerOptions } from './scheduler.ts';
-import { isObject } from './transfer-document.ts';
 
 export interface ReplicationsOptions
   extends Omit<SchedulerOptions, 'jobsMax' | 'turnMs' | 'localIdentity' | 'onRefused'> {
@@ -35,8 +35,7 @@ export interface NodeReplications extends Replications {
 
 /** Starts the replications that the `_replicator` database requests. */
 export function createReplications(options: ReplicationsOptions): NodeReplications {
-  const { databases, clock, onDefect } = options;
-  const node = { name: options.nodeName };
+  const { databases, clock, nodeName: node, onDefect } = options;
   const localIdentity = `${options.clusterUuid}/${options.nodeName}`;
   const scheduler = new Scheduler({
     ...options,
@@ -86,7 +85,7 @@ async function replicate(
     if (principal.name === undefined) throw failure('unauthorized', 'You are not a server admin.');
     throw failure('forbidden', 'You are not a server admin.');
   }
-  if (isObject(value) && value.cancel !== undefined && value.cancel !== false)
+  if (isJsonObject(value) && value.cancel !== undefined && value.cancel !== false)
     return cancel(scheduler, streamed, value);
   const request = parseReplicationRequest(value);
   const id = scheduler.jobIdOf(request);
@@ -101,15 +100,8 @@ async function replicate(
     scheduler.add(request, { kind: 'request' }, () => undefined);
     return answer;
   }
-  return new Promise((resolve, reject) => {
-    scheduler.add(request, { kind: 'request' }, (end) => {
-      try {
-        resolve(oneShotAnswer(request, end));
-      } catch (error) {
-        reject(error);
-      }
-    });
-  });
+  const end = await new Promise<JobEnd>((resolve) => scheduler.add(request, { kind: 'request' }, resolve));
+  return oneShotAnswer(request, end);
 }
 
 async function cancel(

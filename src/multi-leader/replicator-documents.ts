@@ -17,10 +17,11 @@ import type { Databases } from '../database/databases.ts';
 import type { ChangeRow, DocumentEdit, DocumentRevision } from '../database/model.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { readJsonText } from '../document/json/json-text.ts';
-import { TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { Timers } from '../runtime/timers.ts';
 import type { JobEnd } from './job.ts';
-import { documentStateOf, infoOf, isoSeconds, type ShownNode, shownEnd } from './job-views.ts';
+import { documentStateOf, infoOf, isoSeconds, shownEnd } from './job-views.ts';
 import { parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -52,7 +53,8 @@ export interface ReplicatorDocumentsOptions {
   readonly databases: Databases;
   readonly scheduler: Scheduler;
   readonly clock: Clock;
-  readonly node: ShownNode;
+  /** The name of this node. */
+  readonly node: string;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -63,7 +65,7 @@ export class ReplicatorDocuments {
   readonly #stopListening: () => void;
   #abort: AbortController | undefined;
   #following: Promise<void> = Promise.resolve();
-  readonly #retries = new Set<() => void>();
+  readonly #retries = new Timers();
   #closed = false;
 
   constructor(options: ReplicatorDocumentsOptions) {
@@ -85,17 +87,12 @@ export class ReplicatorDocuments {
     this.#closed = true;
     this.#stopListening();
     this.#abort?.abort();
-    for (const cancel of this.#retries) cancel();
+    this.#retries.cancelAll();
     await this.#following;
   }
 
   #later(work: () => void): void {
-    if (this.#closed) return;
-    const cancel = this.#options.clock.after(retryMs, () => {
-      this.#retries.delete(cancel);
-      work();
-    });
-    this.#retries.add(cancel);
+    if (!this.#closed) this.#retries.after(this.#options.clock, retryMs, work);
   }
 
   #follow(): void {
@@ -174,15 +171,18 @@ export class ReplicatorDocuments {
       const request = parseReplicationRequest(body);
       const jobId = scheduler.jobIdOf(request);
       const other = scheduler.find(jobId);
-      if (other !== undefined)
-        throw new SameReplication(other.origin.kind === 'document' ? other.origin.id : undefined);
+      if (other?.origin.kind === 'document')
+        throw failure(
+          'conflict',
+          `The same replication is already asked for by the document ${other.origin.id}.`,
+        );
+      if (other !== undefined) throw failure('conflict', 'The same replication was already requested.');
       this.#followed.set(id, { asked, jobId, request, ended: undefined, changedAt });
       scheduler.add(request, { kind: 'document', id }, (end) => {
         this.#finish(database, { id, asked, end }).catch(this.#options.onDefect);
       });
     } catch (error) {
-      if (!(error instanceof TercetError) && !(error instanceof SameReplication)) throw error;
-      const reason = error instanceof TercetError ? error.reason : error.message;
+      if (!(error instanceof TercetError)) throw error;
       this.#followed.set(id, {
         asked,
         jobId: undefined,
@@ -190,7 +190,7 @@ export class ReplicatorDocuments {
         ended: undefined,
         changedAt,
       });
-      await this.#writeBack(database, { id, asked, result: { state: 'failed', reason } });
+      await this.#writeBack(database, { id, asked, result: { state: 'failed', reason: error.reason } });
     }
   }
 
@@ -297,20 +297,10 @@ export class ReplicatorDocuments {
       state: ended?.state ?? (job === undefined ? 'initializing' : documentStateOf(job)),
       error_count: job?.job?.state.failures ?? job?.errorCount ?? 0,
       info: ended?.info ?? (job === undefined ? null : infoOf(job)),
-      node: this.#options.node.name,
+      node: this.#options.node,
       start_time: isoSeconds(job?.addedAt ?? changedAt),
       last_updated: isoSeconds(job?.updatedAt ?? changedAt),
     };
-  }
-}
-
-class SameReplication extends Error {
-  constructor(documentId: string | undefined) {
-    super(
-      documentId === undefined
-        ? 'The same replication was already requested.'
-        : `The same replication is already asked for by the document ${documentId}.`,
-    );
   }
 }
 

@@ -7,9 +7,10 @@ import { limits } from '../config.ts';
 import { checkContentType } from '../document/attachment-input.ts';
 import { parseDocument } from '../document/document.ts';
 import { generationOf, type Revision } from '../document/graph/revision.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors.ts';
 import {
-  EndpointFault,
+  badReply,
   type FetchedChunk,
   type Refusal,
   type TransferAttachment,
@@ -48,13 +49,8 @@ export type AttachmentForm = (attachment: TransferAttachment) => Readonly<Record
 function readTransferDocument(value: unknown, openAttachment: OpenAttachment): TransferDocument {
   const parsed = parseDocument(value, documentLimits);
   const { id, revision, path } = parsed;
-  if (id === undefined || revision === undefined || path === undefined) {
-    throw new EndpointFault(
-      'transient',
-      'bad_reply',
-      'the source sent a document without _id, _rev or _revisions',
-    );
-  }
+  if (id === undefined || revision === undefined || path === undefined)
+    throw badReply('the source sent a document without _id, _rev or _revisions');
   if (id.startsWith('_local/')) throw failure('illegal_docid', 'Local documents are not replicated.');
   return {
     id,
@@ -75,9 +71,9 @@ function readStubs(
 ): readonly TransferAttachment[] {
   const stubs = (value as { readonly _attachments?: unknown })._attachments;
   if (stubs === undefined) return [];
-  if (!isObject(stubs)) throw failure('doc_validation', '_attachments is not an object');
+  if (!isJsonObject(stubs)) throw failure('doc_validation', '_attachments is not an object');
   return Object.entries(stubs).map(([name, stub]) => {
-    if (!isObject(stub) || !Number.isSafeInteger(stub.length) || typeof stub.digest !== 'string')
+    if (!isJsonObject(stub) || !Number.isSafeInteger(stub.length) || typeof stub.digest !== 'string')
       throw failure('doc_validation', `the source sent a malformed stub of attachment ${name}`);
     const contentType =
       typeof stub.content_type === 'string' ? stub.content_type : 'application/octet-stream';
@@ -145,13 +141,9 @@ export function readTransferDocuments(
 
 /** The id and revision that an invalid document claims to have. */
 function namesIn(value: unknown): { readonly id: string; readonly revision: string } {
-  const { _id, _rev } = isObject(value) ? value : {};
+  const { _id, _rev } = isJsonObject(value) ? value : {};
   return {
     id: String(_id).slice(0, shownCharactersMax),
     revision: String(_rev).slice(0, shownCharactersMax),
   };
-}
-
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

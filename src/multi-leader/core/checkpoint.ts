@@ -15,6 +15,7 @@
  */
 
 import type { Digest } from '../../document/graph/revision.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
 
 /** The number of sessions that a checkpoint keeps; older ones are dropped. */
 export const historyEntriesMax = 50;
@@ -147,7 +148,7 @@ export function makeCheckpoint(entry: HistoryEntry, older: readonly HistoryEntry
 
 /** Reads a checkpoint from another system's JSON. Undefined unless all members that are needed have the right form. */
 export function parseCheckpoint(value: unknown): Checkpoint | undefined {
-  if (!isObject(value) || typeof value.session_id !== 'string') return undefined;
+  if (!isJsonObject(value) || typeof value.session_id !== 'string') return undefined;
   if (typeof value.source_last_seq !== 'string' || !Array.isArray(value.history)) return undefined;
   if (value.replication_id_version !== replicationIdVersion) return undefined;
   const history: HistoryEntry[] = [];
@@ -166,7 +167,7 @@ export function parseCheckpoint(value: unknown): Checkpoint | undefined {
 }
 
 function parseEntry(value: unknown): HistoryEntry | undefined {
-  if (!isObject(value)) return undefined;
+  if (!isJsonObject(value)) return undefined;
   const { session_id: sessionId, recorded_seq: recorded, ordinal } = value;
   if (typeof sessionId !== 'string' || typeof recorded !== 'string') return undefined;
   if (!Number.isSafeInteger(ordinal)) return undefined;
@@ -184,10 +185,6 @@ function parseEntry(value: unknown): HistoryEntry | undefined {
     docs_written: count(value.docs_written),
     doc_write_failures: count(value.doc_write_failures),
   };
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function text(value: unknown): string {

@@ -38,17 +38,17 @@ export type ReplicatorEvent =
   | { readonly kind: 'start'; readonly now: number }
   | { readonly kind: 'stop'; readonly now: number }
   | { readonly kind: 'tick'; readonly now: number }
+  | (Finding & { readonly attempt: number; readonly now: number });
+
+/** The result of an effect. */
+export type Finding =
   | {
       readonly kind: 'checkpoints_read';
-      readonly attempt: number;
-      readonly now: number;
       readonly source: Checkpoint | undefined;
       readonly target: Checkpoint | undefined;
     }
   | {
       readonly kind: 'changes_read';
-      readonly attempt: number;
-      readonly now: number;
       readonly batch: number;
       readonly rows: number;
       readonly lastSequence: string;
@@ -61,16 +61,12 @@ export type ReplicatorEvent =
     }
   | {
       readonly kind: 'compared';
-      readonly attempt: number;
-      readonly now: number;
       readonly batch: number;
       readonly revisionsChecked: number;
       readonly revisionsMissing: number;
     }
   | {
       readonly kind: 'fetched';
-      readonly attempt: number;
-      readonly now: number;
       readonly batch: number;
       readonly documentsRead: number;
       /** Documents that were written while fetching went on, to limit memory. */
@@ -79,18 +75,14 @@ export type ReplicatorEvent =
     }
   | {
       readonly kind: 'written';
-      readonly attempt: number;
-      readonly now: number;
       readonly batch: number;
       readonly documentsWritten: number;
       readonly documentWriteFailures: number;
     }
-  | { readonly kind: 'committed'; readonly attempt: number; readonly now: number }
-  | { readonly kind: 'checkpoint_written'; readonly attempt: number; readonly now: number }
+  | { readonly kind: 'committed' }
+  | { readonly kind: 'checkpoint_written' }
   | {
       readonly kind: 'failed';
-      readonly attempt: number;
-      readonly now: number;
       readonly fault: 'fatal' | 'transient';
       readonly reason: string;
       /** A random number in [0, 1), for the length of the pause. */

@@ -128,48 +128,24 @@ type ProgressEvent = Exclude<
 >;
 
 function recordProgress(state: ReplicatorState, run: Run, event: ProgressEvent): ReplicatorState {
-  const { statistics } = state;
   switch (event.kind) {
     case 'changes_read':
-      return {
-        ...withRun(state, recordChanges(state.options, run, event)),
-        statistics: {
-          ...statistics,
-          documentWriteFailures: statistics.documentWriteFailures + event.documentWriteFailures,
-        },
+      return counting(withRun(state, recordChanges(state.options, run, event)), event);
+    case 'compared': {
+      const station = event.revisionsMissing === 0 ? 'finished' : 'compared';
+      const counts = {
+        revisionsChecked: event.revisionsChecked,
+        missingRevisionsFound: event.revisionsMissing,
       };
-    case 'compared':
-      return {
-        ...withRun(
-          state,
-          moveBatch(run, event.batch, 'comparing', event.revisionsMissing === 0 ? 'finished' : 'compared'),
-        ),
-        statistics: {
-          ...statistics,
-          revisionsChecked: statistics.revisionsChecked + event.revisionsChecked,
-          missingRevisionsFound: statistics.missingRevisionsFound + event.revisionsMissing,
-        },
-      };
+      return counting(withRun(state, moveBatch(run, event.batch, 'comparing', station)), counts);
+    }
     case 'fetched':
-      return {
-        ...withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')),
-        statistics: {
-          ...statistics,
-          documentsRead: statistics.documentsRead + event.documentsRead,
-          documentsWritten: statistics.documentsWritten + event.documentsWritten,
-          documentWriteFailures: statistics.documentWriteFailures + event.documentWriteFailures,
-        },
-      };
+      return counting(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')), event);
     case 'written':
-      return {
-        ...withRun(state, moveBatch(run, event.batch, 'writing', 'finished')),
-        failures: 0,
-        statistics: {
-          ...statistics,
-          documentsWritten: statistics.documentsWritten + event.documentsWritten,
-          documentWriteFailures: statistics.documentWriteFailures + event.documentWriteFailures,
-        },
-      };
+      return counting(
+        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')),
+        event,
+      );
     case 'committed':
       assert(run.saving.kind === 'committing', 'only a commit under way can end');
       return withRun(state, { ...run, saving: { kind: 'committed', sequence: run.saving.sequence } });
@@ -185,6 +161,12 @@ function recordProgress(state: ReplicatorState, run: Run, event: ProgressEvent):
         failures: 0,
       };
   }
+}
+
+function counting(state: ReplicatorState, counts: Partial<Statistics>): ReplicatorState {
+  const statistics = { ...state.statistics };
+  for (const name of Object.keys(statistics) as (keyof Statistics)[]) statistics[name] += counts[name] ?? 0;
+  return { ...state, statistics };
 }
 
 function recordChanges(
