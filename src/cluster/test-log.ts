@@ -137,12 +137,11 @@ export class TestLog {
   }
 
   #standing(): GroupStanding {
-    const { applied, leader, leaderReady, lineage = 0, term } = this.#status();
+    const { applied, leader, leaderReady, term } = this.#status();
     return {
       visible: { index: asIndex(applied), term: asTerm(term) },
       leader,
       leaderReady,
-      lineage,
       removal: undefined,
     };
   }

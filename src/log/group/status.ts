@@ -20,8 +20,6 @@ export interface GroupStanding {
    * visible one database after the other. The position is also known while this node has no part in the group.
    */
   readonly visible: LogPosition;
-  /** See {@link GroupStatus.lineage}. */
-  readonly lineage: number;
   /** See {@link GroupStatus.removal}. */
   readonly removal: Removal | undefined;
 }
@@ -95,7 +93,7 @@ export function standingOf(
   { visible, removal }: { readonly visible: LogPosition; readonly removal: Removed },
 ): GroupStanding {
   if (source === undefined) {
-    return { leader: undefined, leaderReady: false, visible, lineage: 0, removal: undefined };
+    return { leader: undefined, leaderReady: false, visible, removal: undefined };
   }
   const { raft } = source;
   const leader = leaderKnownTo(raft);
@@ -103,7 +101,6 @@ export function standingOf(
     leader: leader === undefined ? undefined : nameOf(leader),
     leaderReady: isLeaderReady(source),
     visible,
-    lineage: raft.lineage,
     removal: leader === undefined ? removal() : undefined,
   };
 }

@@ -103,11 +103,6 @@ export class CommandLog {
     return this.#context.group().expedite();
   }
 
-  /** The term of the last forced membership. Nothing that was committed since then has been given up. */
-  lineage(): number {
-    return this.#context.group().standing().lineage;
-  }
-
   /** Resolves once everything acknowledged before the call is applied here. */
   async barrier(): Promise<void> {
     await this.#context.group().readBarrier();
