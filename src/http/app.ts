@@ -11,7 +11,7 @@ import { createServer, type IncomingMessage, type Server, ServerResponse } from 
 import { type AddressInfo, Socket } from 'node:net';
 import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors.ts';
-import { expectConnections } from '../runtime/time-slices.ts';
+import { expectConnections, inNextSlice, isOverdue } from '../runtime/time-slices.ts';
 import type { AcceptPeer, Services } from '../services/services.ts';
 import { createBodyWatch } from './exchange/body.ts';
 import { ConnectionShares, tooManyConnections } from './exchange/connection-shares.ts';
@@ -172,7 +172,13 @@ function attach(server: Server, shared: Shared, open: OpenRequests): void {
   });
   const onRequest = (request: IncomingMessage, response: ServerResponse, expectsContinue: boolean): void => {
     countRequest(shared.counters, request.method ?? '');
-    open.add({ request, response }, () => handle(shared, request, response, { expectsContinue }));
+    const begin = () => handle(shared, request, response, { expectsContinue });
+    open.add({ request, response }, () => {
+      // Authentication comes before a request's own time slice. In a flood it waits too, as work of the connection's last user.
+      const tenant = isOverdue() ? shared.shares.tenantOf(request.socket) : undefined;
+      if (tenant?.startsWith('user:')) inNextSlice(tenant, () => request.socket.writable && begin());
+      else begin();
+    });
   };
   server.on('request', (request, response) => onRequest(request, response, false));
   server.on('checkContinue', (request, response) => onRequest(request, response, true));

@@ -42,6 +42,11 @@ export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
   return new Promise((goOn) => inNextSlice(tenant, goOn));
 }
 
+/** Whether events have kept the event loop from its next round for several slices, as thousands of requests do that arrive together. */
+export function isOverdue(): boolean {
+  return sliceEndsAt !== undefined && performance.now() > sliceEndsAt + 4 * sliceMs;
+}
+
 /**
  * Queues short work, which must not throw. This is for an event that concerns thousands, such as a commit that wakes feeds: it
  * costs far less than to wake each of them only to let it wait for its slice.

@@ -3,7 +3,7 @@
  * of them before it looks for anything else. Closing one, with all that listens for it, takes ten times as long as hearing of it.
  */
 
-import { Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { inNextSlice, type Tenant } from '../../runtime/time-slices.ts';
 
 /** Not the client's own tenant, who could keep the node's connections taken by filling his queue with other work. */
@@ -15,7 +15,7 @@ export function closeInSlices(socket: Socket): void {
 
 /** A connection that the node itself cuts closes at once, because further requests could still arrive on it. */
 function destroy(this: Socket, error: Error | null, done: (error?: Error | null) => void): void {
-  const close = () => Socket.prototype._destroy.call(this, error, done);
+  const close = () => Object.getPrototypeOf(this)._destroy.call(this, error, done);
   if (error || this.readableEnded) inNextSlice(tenant, close);
   else close();
 }
