@@ -21,7 +21,7 @@ export interface UserDocumentsContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
   readonly current: (id: string) => JsonObject | undefined;
   readonly hash: (password: string, by: Principal) => Promise<PasswordHash>;
-  /** Present where users must give their old password to set a new one. @throws TercetError `unauthorized` */
+  /** Present where users must give their old password to set a new one, or to delete their account. @throws TercetError `unauthorized` */
   readonly checkOldPassword?: ((name: string, password: string) => unknown) | undefined;
   /** Whether the `_security` of `_users` names this user as an admin. */
   readonly isNamedAdmin?: ((principal: Principal) => boolean) | undefined;
@@ -53,12 +53,12 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       requireOwn(id, principal);
       if (id.startsWith('_design/')) return edit;
       const current = context.current(id);
-      if (edit._deleted === true) return edit;
+      if (current !== undefined && !principal.isAdmin) await requireOldPassword(edit, principal, context);
+      if (edit._deleted === true) return without(edit, ['password', 'old_password']);
       checkUserDocument(edit, principal, current);
       // The body of a request can arrive long after its login was checked.
       if (current === undefined && !principal.isAdmin && principal.by !== 'anonymous')
         throw failure('forbidden', 'This user was deleted. Only a server admin can create it again.');
-      if (current !== undefined && !principal.isAdmin) await requireOldPassword(edit, context);
       if (current === undefined)
         await context.beforeCreation?.(String(edit.name), { isReplicated: edit._rev !== undefined });
       else await context.beforeChange?.(String(edit.name));
@@ -93,13 +93,18 @@ function checkUserDocument(edit: JsonObject, principal: Principal, current: Json
 
 async function requireOldPassword(
   edit: JsonObject,
+  { name = '' }: Principal,
   { checkOldPassword }: UserDocumentsContext,
 ): Promise<void> {
-  if (checkOldPassword === undefined || (edit.password ?? null) === null) return;
+  const keepsAccount = edit._deleted !== true && (edit.password ?? null) === null;
+  if (checkOldPassword === undefined || keepsAccount) return;
   if (typeof edit.old_password !== 'string')
-    throw failure('forbidden', 'To set a new password, send the present one as old_password.');
+    throw failure(
+      'forbidden',
+      'To set a new password or delete the account, send the present one as old_password.',
+    );
   try {
-    await checkOldPassword(String(edit.name), edit.old_password);
+    await checkOldPassword(name, edit.old_password);
   } catch (error) {
     // An app takes a 401 for the end of its session.
     const isWrong = error instanceof TercetError && error.code === 'unauthorized';

@@ -1,8 +1,9 @@
 /** What docs/security.md tells an operator who lets people sign up. */
 
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { startTestApp } from './http-app.ts';
 import { ask } from './node-requests.ts';
 
 let node: TercetNode;
@@ -37,6 +38,20 @@ test('a session alone sets no new password where the operator asks for the old o
   expect(JSON.stringify(stored)).not.toMatch(/first|second/);
   expect((await ask(node, `GET ${accountOf('anna')}`, undefined, basic('anna', 'second'))).status).toBe(200);
   expect((await admin(`PUT ${accountOf('anna')}`, { ...stored, password: 'third' })).status).toBe(201);
+});
+
+test('nor does it delete the account', async () => {
+  const { rev } = (await signUp('carla')).json;
+  const own = (line: string, body?: object) => ask(node, line, body, basic('carla', 'first'));
+
+  expect((await own(`DELETE ${accountOf('carla')}?rev=${rev}`)).status).toBe(403);
+  const deletion = await own(`PUT ${accountOf('carla')}`, {
+    _rev: rev,
+    _deleted: true,
+    old_password: 'first',
+  });
+  const { json: tombstone } = await admin(`GET ${accountOf('carla')}?rev=${deletion.json.rev}`);
+  expect(tombstone).toEqual({ _id: 'org.couchdb.user:carla', _rev: deletion.json.rev, _deleted: true });
 });
 
 test('the rule for names in the manual refuses names that look like others', async () => {
@@ -78,4 +93,15 @@ describe('a _security without members', () => {
     });
     expect((await ask(node, 'GET /diary')).status).toBe(200);
   });
+});
+
+test('the log warns of a _security that has unknown fields and no members', async () => {
+  const app = await startTestApp();
+  onTestFinished(() => app.close());
+  await app.request('PUT', '/diary');
+  for (const security of [{}, { members: { names: ['anna'], users: [] } }, { members: { users: ['anna'] } }])
+    await app.request('PUT', '/diary/_security', security);
+  expect(app.warnings).toEqual([
+    { fields: { database: 'diary' }, message: expect.stringContaining('open to everybody') },
+  ]);
 });

@@ -32,6 +32,12 @@ export async function setSecurity(exchange: Exchange, database: Database): Promi
   const bytesOf = (object: SecurityObject) => Buffer.byteLength(writeJsonText(object));
   requireSmallRecord(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
   await database.setSecurity(security);
+  // No list of misspellings is complete, and an app may keep members of its own here.
+  if (isPublic(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
+    exchange.services.warn?.(
+      { database: database.name },
+      'a _security has unknown fields and no members, so the database is open to everybody',
+    );
   sendJson(exchange, 200, { ok: true });
 }
 
