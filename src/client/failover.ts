@@ -43,8 +43,9 @@ export function stepAfter(failure: unknown, standing: Standing): 'next_node' | '
   if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
   // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
   if (isFinal(failure) && (mayPause || !isOfNode(failure))) return 'give_up';
-  if (rounds < 1 && !hasBegun && !(mayPause && retryAfterMs)) return 'next_node';
-  return mayPause && pauseMs < leftMs ? 'retry' : 'give_up';
+  const hasTime = mayPause && pauseMs < leftMs;
+  if (rounds < 1 && !hasBegun && !(hasTime && retryAfterMs)) return 'next_node';
+  return hasTime ? 'retry' : 'give_up';
 }
 
 export interface Route<Node> {

@@ -48,6 +48,14 @@ describe('the step after a failure', () => {
       return { next_node: rounds < 1, retry: pauseMs < leftMs, give_up: true }[stepAfter(failure, standing)];
     }));
 
+  it('asks every node once, however long one of them wants the client to wait', () =>
+    holds(
+      (failure, standing) =>
+        stepAfter(failure, { ...standing, write: 'idempotent', rounds: 1 / 2, hasBegun: false }) !==
+        'give_up',
+      troubles,
+    ));
+
   it('does not give up on passing trouble while a repeat is safe and there is time', () =>
     holds(
       (failure, standing) =>
