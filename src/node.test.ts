@@ -25,6 +25,18 @@ test('a program opens a node, uses it over HTTP and directly, and closes it', as
   await again.close();
 });
 
+test('a mistake of the embedding program neither stores a wrong body nor fails a stored write', async () => {
+  const node = await openNode({ memory: true, listen: false, logLevel: 'silent' });
+  const notes = await node.databases.create('notes');
+  node.databases.onUpdate(() => {
+    throw new Error('a mistake');
+  });
+  const edit = { id: 'a', base: undefined, deleted: false, attachments: [] };
+  await expect(notes.edit([{ ...edit, body: '{}' as never }])).rejects.toMatchObject({ code: 'bad_request' });
+  expect(await notes.edit([{ ...edit, body: Buffer.from('{}') }])).toMatchObject([{ kind: 'written' }]);
+  await node.close();
+});
+
 test('a node that cannot open leaves nothing open behind it', async () => {
   const first = await openNode({ dataDirectory, listen: '0' });
   const other = join(dataDirectory, '..', 'other');

@@ -288,7 +288,9 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     name,
     url,
     fetch,
-    databases: embeddedDatabases(databases, wholeness),
+    databases: embeddedDatabases(databases, wholeness, (err) =>
+      log.error({ err }, 'a listener of onUpdate threw'),
+    ),
     close: () => parts.close(),
     renewCertificates: () => certificates.renew(),
   };

@@ -25,7 +25,7 @@ test('the replica of a region answers only when the documents of the own one wer
     drops: { isDue: () => false },
     clock: systemClock,
   });
-  const embedded = embeddedDatabases(databases, wholeness);
+  const embedded = embeddedDatabases(databases, wholeness, (error) => expect.unreachable(String(error)));
   const strategy = 'multi-leader';
   await write(await embedded.create('notes'), 'own', {});
   await databases.setAside('notes', 'notes-local-1', {
