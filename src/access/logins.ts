@@ -114,30 +114,24 @@ interface VerifiedLogin {
  * Remembers which logins were right. Memory holds no passwords: the keys are HMACs under a secret that only this process
  * has. An entry holds for one state of the account, so a changed password or role counts at once.
  */
-interface VerifiedLogins {
-  /** The key of a name and password; it reveals neither. */
-  keyOf(name: string, password: string): string;
-  /** Whether this login was right while the account was in `state`. */
-  knows(key: string, state: string): boolean;
-  remember(key: string, state: string): void;
-}
-
-function openVerifiedLogins(clock: Clock): VerifiedLogins {
+function openVerifiedLogins(clock: Clock) {
   const secret = randomBytes(32);
   const entries = new Map<string, VerifiedLogin>();
   return {
-    keyOf: (name, password) =>
+    /** The key of a name and password; it reveals neither. */
+    keyOf: (name: string, password: string) =>
       createHmac('sha256', secret)
         .update(`${Buffer.byteLength(name)}:${name}${password}`)
         .digest('base64'),
-    knows(key, state) {
+    /** Whether this login was right while the account was in `state`. */
+    knows(key: string, state: string): boolean {
       const entry = entries.get(key);
       if (entry === undefined) return false;
       if (entry.state === state && clock.monotonic() - entry.checkedAt < rememberedMs) return true;
       entries.delete(key);
       return false;
     },
-    remember(key, state) {
+    remember(key: string, state: string): void {
       entries.delete(key);
       entries.set(key, { state, checkedAt: clock.monotonic() });
       if (entries.size > verifiedMax) entries.delete(entries.keys().next().value!);
@@ -150,17 +144,12 @@ function openVerifiedLogins(clock: Clock): VerifiedLogins {
  * whether a password is right, so nothing is lost when a restart forgets it. When it is full, the pair that signed in
  * longest ago goes.
  */
-interface FamiliarPlaces {
-  has(name: string, address: string): boolean;
-  add(name: string, address: string): void;
-}
-
-function openFamiliarPlaces(): FamiliarPlaces {
+function openFamiliarPlaces() {
   const places = new Set<string>();
   const keyOf = (name: string, address: string) => `${address} ${name}`;
   return {
-    has: (name, address) => places.has(keyOf(name, address)),
-    add(name, address) {
+    has: (name: string, address: string) => places.has(keyOf(name, address)),
+    add(name: string, address: string): void {
       const key = keyOf(name, address);
       places.delete(key);
       places.add(key);

@@ -2,6 +2,7 @@
  * The text that `tercet dev` prints once its nodes are equal: a table, and commands to paste that really work. Pure.
  */
 
+import { alignedLines } from './columns.ts';
 export interface ShownNode {
   readonly name: string;
   readonly url: string;
@@ -223,12 +224,5 @@ function pagesText({ apps: [app], nodes, invitation }: Guide): string {
 }
 
 function table(rows: readonly (readonly string[])[]): string {
-  const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
-  const lines = rows.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column]!))
-      .join('  ')
-      .trimEnd(),
-  );
-  return `${lines.join('\n')}\n`;
+  return `${alignedLines(rows).join('\n')}\n`;
 }

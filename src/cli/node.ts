@@ -1,6 +1,7 @@
 /** `tercet node list|add|promote|remove|replace`: shows and changes the members of a running cluster's group. */
 
 import { OptionsError } from '../config.ts';
+import { alignedLines } from './columns.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
 import {
   addNode,
@@ -110,7 +111,7 @@ async function list(argv: readonly string[]): Promise<string> {
     lag === null ? '-' : String(lag),
     url ?? '-',
   ]);
-  return tableText(['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], rows);
+  return `${alignedLines([['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], ...rows]).join('\n')}\n`;
 }
 
 /**
@@ -128,13 +129,6 @@ async function nodesFrom(node: RunningNode): Promise<ShownNodes> {
   });
 }
 
-function tableText(heading: readonly string[], rows: readonly (readonly string[])[]): string {
-  const all = [heading, ...rows];
-  const widths = heading.map((_, column) => Math.max(...all.map((row) => (row[column] ?? '').length)));
-  const lines = all.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join('  '));
-  return `${lines.map((line) => line.trimEnd()).join('\n')}\n`;
-}
-
 async function add(argv: readonly string[]): Promise<string> {
   const { operands, values } = read(addFlags, argv, ['NAME=URL']);
   const { name, url } = readNewcomer(operands[0], 'tercet node add n4=http://10.0.0.4:5984');
@@ -149,8 +143,8 @@ async function add(argv: readonly string[]): Promise<string> {
 }
 
 async function promote(argv: readonly string[]): Promise<string> {
-  const { name, values } = readName(promoteFlags, argv);
-  const promoted = await promoteNode(asked(values), name, partnerIn(values));
+  const { operands, values } = read(promoteFlags, argv, ['NAME']);
+  const promoted = await promoteNode(asked(values), operands[0] ?? '', partnerIn(values));
   return withWarning(`${promoted.name} is a ${promoted.kind}\n`, promoted.warning);
 }
 
@@ -160,7 +154,8 @@ function partnerIn(values: Values): Beside {
 }
 
 async function remove(argv: readonly string[]): Promise<string> {
-  const { name, values } = readName(removeFlags, argv);
+  const { operands, values } = read(removeFlags, argv, ['NAME']);
+  const [name = ''] = operands;
   const wish = { name, waits: !values.has('no-wait'), isForced: values.has('force') };
   if (values.has('dry-run')) return plannedRemoval(asked(values), wish);
   return removedText(name, await removeNode(asked(values), wish));
@@ -186,14 +181,6 @@ function readNewcomer(text = '', example: string): Readonly<Record<'name' | 'url
   const [, name, url] = /^([^=]+)=(.+)$/.exec(text) ?? [];
   if (name !== undefined && url !== undefined) return { name, url };
   throw new OptionsError(`"${text}" is no node: write NAME=URL, for example ${example}.`);
-}
-
-function readName(
-  table: FlagTable,
-  argv: readonly string[],
-): { readonly name: string; readonly values: Values } {
-  const { operands, values } = read(table, argv, ['NAME']);
-  return { name: operands[0] ?? '', values };
 }
 
 interface Words {

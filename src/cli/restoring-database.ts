@@ -123,13 +123,9 @@ export class RestoringDatabase {
     const { ids, settings } = this.#options;
     if (ids !== undefined || isDeepStrictEqual(settings.security, defaultSettings.security)) return;
     const path = `${this.#path}/_security`;
-    const { tercet_restoring: isMarked, ...security } = await patiently(() =>
-      this.#node.json<SecurityObject>('GET', path, { timeoutMs: callMsMax }),
-    );
+    const { tercet_restoring: isMarked, ...security } = await call<SecurityObject>(this.#node, 'GET', path);
     if (isMarked !== true) return;
-    await patiently(() =>
-      this.#node.json('PUT', path, { content: JSON.stringify(security), timeoutMs: callMsMax }),
-    );
+    await call(this.#node, 'PUT', path, JSON.stringify(security));
   }
 
   async end(): Promise<Restored> {
@@ -180,12 +176,7 @@ export class RestoringDatabase {
 
   /** The reasons why documents were refused, by their ids. */
   async #write(content: string): Promise<ReadonlyMap<string, string>> {
-    const rows = await patiently(() =>
-      this.#node.json<readonly WrittenRow[]>('POST', `${this.#path}/_bulk_docs`, {
-        content,
-        timeoutMs: callMsMax,
-      }),
-    );
+    const rows = await call<readonly WrittenRow[]>(this.#node, 'POST', `${this.#path}/_bulk_docs`, content);
     return new Map(
       rows.flatMap(({ error, id, reason }) =>
         error === undefined ? [] : [[id, `${error}: ${reason}`] as const],
@@ -221,11 +212,8 @@ export class RestoringDatabase {
   async #beginStream(document: BackedUpDocument): Promise<void> {
     await this.#send();
     const [judged] = await this.#judge([document]);
-    this.#stream = new AttachmentStream(this.#node, `${this.#path}/${encodeURIComponent(document.id)}`, {
-      document,
-      judged: judged!,
-      isEdit: isEdit(judged!),
-    });
+    const path = `${this.#path}/${encodeURIComponent(document.id)}`;
+    this.#stream = new AttachmentStream(this.#node, path, document, judged!);
   }
 
   /** Writes a local document unless the database has one with this id. */
@@ -234,12 +222,12 @@ export class RestoringDatabase {
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
     if (!this.#isNew && (await this.#isThere(path))) return;
-    await patiently(() => this.#node.json('PUT', path, { content: text, timeoutMs: callMsMax }));
+    await call(this.#node, 'PUT', path, text);
   }
 
   async #isThere(path: string): Promise<boolean> {
     try {
-      await patiently(() => this.#node.json('GET', path, { timeoutMs: callMsMax }));
+      await call(this.#node, 'GET', path);
       return true;
     } catch (error) {
       if (error instanceof RunningNodeError && error.answer?.status === 404) return false;
@@ -289,12 +277,6 @@ function attachmentsText(
   return `{${members.join(',')}}`;
 }
 
-interface StreamedDocument {
-  readonly document: BackedUpDocument;
-  readonly judged: Judged;
-  readonly isEdit: boolean;
-}
-
 /** Sends a document whose attachments do not fit into memory, as multipart/related. */
 class AttachmentStream {
   readonly judged: Judged;
@@ -305,7 +287,7 @@ class AttachmentStream {
   readonly #lengths: number[];
   #left = 0;
 
-  constructor(node: RunningNode, path: string, { document, isEdit, judged }: StreamedDocument) {
+  constructor(node: RunningNode, path: string, document: BackedUpDocument, judged: Judged) {
     this.judged = judged;
     const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
     this.#writer = writable.getWriter();
@@ -314,9 +296,9 @@ class AttachmentStream {
       length: this.#lengths[at],
       follows: true,
     }));
-    const json = isEdit ? asEdit(document, judged.present!, stubs) : asRevision(document, stubs);
+    const json = isEdit(judged) ? asEdit(document, judged.present!, stubs) : asRevision(document, stubs);
     this.answer = node
-      .send('PUT', `${path}${isEdit ? '' : '?new_edits=false'}`, {
+      .send('PUT', `${path}${isEdit(judged) ? '' : '?new_edits=false'}`, {
         content: readable,
         headers: { 'content-type': `multipart/related; boundary="${this.#boundary}"` },
       })
@@ -366,10 +348,7 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
   const path = `/${encodeURIComponent(name)}`;
   const { replication = {}, revs_limit, purged_infos_limit, security = {} } = settings;
   const { owners: _, strategy, ...counts } = replication;
-  const put = (at: string, value: unknown) =>
-    patiently(() =>
-      node.json('PUT', `${path}${at}`, { content: JSON.stringify(value), timeoutMs: callMsMax }),
-    );
+  const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, JSON.stringify(value));
   const notes: string[] = [];
   let isNew = true;
   try {
@@ -397,8 +376,10 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
       );
   } else if (name === '_users' && ids === undefined) {
     // This database always exists, so the operator may not expect that it keeps its settings.
-    const { tercet_restoring: _mark, ...present } = await patiently(() =>
-      node.json<SecurityObject>('GET', `${path}/_security`, { timeoutMs: callMsMax }),
+    const { tercet_restoring: _mark, ...present } = await call<SecurityObject>(
+      node,
+      'GET',
+      `${path}/_security`,
     );
     if (!isDeepStrictEqual(present, security))
       notes.push(
@@ -410,24 +391,26 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
 
 /** Whether a database is as it was created: it has no document, and only admins may use it. */
 async function isUntouched(node: RunningNode, path: string): Promise<boolean> {
-  const get = (at: string) =>
-    patiently(() =>
-      node.json<Readonly<Record<string, unknown>>>('GET', `${path}${at}`, { timeoutMs: callMsMax }),
-    );
+  const get = (at: string) => call<Readonly<Record<string, unknown>>>(node, 'GET', `${path}${at}`);
   if (!isDeepStrictEqual(await get('/_security'), defaultSettings.security)) return false;
   const { doc_count, doc_del_count } = await get('');
   return doc_count === 0 && doc_del_count === 0;
 }
 
-async function patiently<Result>(call: () => Promise<Result>): Promise<Result> {
+async function patiently<Result>(attempt: () => Promise<Result>): Promise<Result> {
   const deadline = performance.now() + patienceMs;
   for (;;) {
     try {
-      return await call();
+      return await attempt();
     } catch (error) {
       const isPassing = error instanceof RunningNodeError && error.answer?.status === 503;
       if (!isPassing || performance.now() >= deadline) throw error;
       await pause(retryMs);
     }
   }
+}
+
+function call<Answer>(node: RunningNode, method: 'GET' | 'PUT' | 'POST', path: string, content?: string) {
+  const options = { timeoutMs: callMsMax, ...(content !== undefined && { content }) };
+  return patiently(() => node.json<Answer>(method, path, options));
 }

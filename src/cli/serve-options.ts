@@ -9,6 +9,7 @@ import type { AdjustableLimits, NodeOptions } from '../config.ts';
 import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../config.ts';
 import { withPlainNumbers } from '../document/json/exact-number.ts';
 import { readJsonText } from '../document/json/json-text.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
 import { EncodingFault } from '../document/text/text-encoding.ts';
 import { nearest } from '../nearest-name.ts';
 import { type FlagTable, readFlags, unknown } from './flags.ts';
@@ -246,7 +247,7 @@ function readConfigFile(path: string, readFile: OptionSources['readFile']): File
     const next = error instanceof EncodingFault ? ' Save it as UTF-8.' : '';
     throw new OptionsError(`The config file ${path} ${what}: ${(error as Error).message}.${next}`);
   }
-  if (!isObject(parsed))
+  if (!isJsonObject(parsed))
     throw new OptionsError(`The config file ${path} must hold a JSON object: {"node": "n1"}.`);
   const { limits = {}, ...rest } = parsed;
   const settings = Object.entries(rest).map(([key, value]) => [key, fileValue(key, value)] as const);
@@ -257,7 +258,7 @@ function fileValue(key: string, value: unknown): readonly string[] {
   const known = flagNames.filter((name) => name !== 'config');
   if (!known.some((name) => name === key))
     throw unknown('config key', `"${key}"`, [...known, 'limits'].map(quoted));
-  if (key === 'peers' && isObject(value))
+  if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if ((key === 'session-minutes' || key === 'per-user-bytes-max') && typeof value === 'number')
     return [String(value)];
@@ -273,7 +274,7 @@ function fileValue(key: string, value: unknown): readonly string[] {
 }
 
 function fileLimits(value: unknown): Partial<AdjustableLimits> {
-  if (!isObject(value))
+  if (!isJsonObject(value))
     throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
   for (const [name, limit] of Object.entries(value)) {
     if (!adjustableLimits.some((known) => known === name))
@@ -376,8 +377,4 @@ function splitList(text: string): string[] {
 
 function quoted(name: string): string {
   return `"${name}"`;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -8,6 +8,7 @@ import {
   type ShownLink,
   type ShownSilence,
 } from '../overview/core/status-answers.ts';
+import { alignedLines } from './columns.ts';
 
 interface TextOptions {
   /** Whether the text has escape sequences for a terminal. */
@@ -27,20 +28,13 @@ export function statusText(seen: readonly SeenNode[], { isStyled }: TextOptions)
   const rows = seen.map((node, at) =>
     [...rowOf(node, leader), node.cluster?.version ?? '-', regions[at] ?? '-'].slice(0, heading.length),
   );
-  const widths = heading.map((title, column) =>
-    Math.max(title.length, ...rows.map((row) => (row[column] ?? '').length)),
-  );
-  const line = (cells: readonly string[]): string =>
-    cells
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('  ')
-      .trimEnd();
-  const body = rows.map((row, index) => {
+  const [title = '', ...lines] = alignedLines([heading, ...rows]);
+  const body = lines.map((line, index) => {
     const { cluster } = seen[index] as SeenNode;
-    if (cluster === undefined) return style('31', line(row));
-    return cluster === leader ? style('1', line(row)) : line(row);
+    if (cluster === undefined) return style('31', line);
+    return cluster === leader ? style('1', line) : line;
   });
-  const table = [style('2', line(heading)), ...body].join('\n');
+  const table = [style('2', title), ...body].join('\n');
   const warnings = warningsOf(seen).map((text) => `\n${style('33', text)}\n`);
   const facts = `${leader === undefined ? '' : factsOf(leader)}${regionsOf(seen)}`;
   return `${summary(leader, seen)}\n\n${table}\n${facts}${warnings.join('')}`;

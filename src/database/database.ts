@@ -291,8 +291,9 @@ export class Database {
   async refusalOf(edit: DocumentEdit): Promise<TercetError | undefined> {
     const states = new TextStates(this.name);
     for (;;) {
-      const refusal = await this.#validation.refusalOf<DocumentEdit>({ ...edit, states }, (turn, proposed) =>
-        proposedByEdit(turn, proposed, this.#applySettings),
+      const { refusal } = await this.#validation.judgeAll<DocumentEdit>(
+        [{ ...edit, states }],
+        (turn, proposed) => proposedByEdit(turn, proposed, this.#applySettings),
       );
       if (!states.areWanted) return refusal ?? states.refusal;
       await states.prepare([edit.id]);

@@ -171,11 +171,7 @@ export class Databases {
       const { random, store } = this.#context;
       const { number, taken } = this.#nextNumber();
       const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
-      await store.commit([
-        taken,
-        ...returnSettings(store, name, number),
-        { kind: 'put', key: catalogKey(name), value: Buffer.from(JSON.stringify(record)) },
-      ]);
+      await store.commit([taken, ...returnSettings(store, name, number), putRecord(name, record)]);
       const database = await this.load(name, record);
       this.#tell({ name, kind: 'created' });
       return database;
@@ -220,7 +216,7 @@ export class Databases {
       };
       await this.#context.store.commit([
         { kind: 'delete', key: catalogKey(name) },
-        putOf(catalogKey(newName), Buffer.from(JSON.stringify(record))),
+        putRecord(newName, record),
       ]);
       this.#forget(name);
       await database.retire();
@@ -234,9 +230,7 @@ export class Databases {
     return this.#oneByOne(async () => {
       const { incarnation } = this.get(name);
       const record: CatalogRecord = { number: this.#numbers.get(name)!, incarnation, replication };
-      await this.#context.store.commit([
-        { kind: 'put', key: catalogKey(name), value: Buffer.from(JSON.stringify(record)) },
-      ]);
+      await this.#context.store.commit([putRecord(name, record)]);
       this.#record(name, replication);
     });
   }
@@ -482,11 +476,11 @@ export function checkName(name: string): void {
 }
 
 function placeOperations({ name, ...record }: PlacedDatabase): Operation[] {
-  const { number } = record;
-  return [
-    putOf(catalogKey(name), Buffer.from(JSON.stringify(record))),
-    { kind: 'delete', key: droppedKey(number) },
-  ];
+  return [putRecord(name, record), { kind: 'delete', key: droppedKey(record.number) }];
+}
+
+function putRecord(name: string, record: CatalogRecord): Operation {
+  return putOf(catalogKey(name), Buffer.from(JSON.stringify(record)));
 }
 
 function putOf(key: Uint8Array, value: Uint8Array): Operation {

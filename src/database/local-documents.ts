@@ -33,6 +33,8 @@ const countMax = 0xffff_ffff;
  */
 const countKnownMax = 0x7fff_ffff;
 
+type LocalVersion = Omit<LocalDocument, 'body'> & { readonly body: Uint8Array | undefined };
+
 interface LocalContext {
   readonly store: Store;
   readonly keys: DatabaseKeys;
@@ -69,15 +71,7 @@ export function applyLocal(turn: Turn, context: LocalContext, write: LocalWrite)
 }
 
 /** Writes or deletes as another replica decided, without checking the present revision. */
-export function putLocal(
-  turn: Turn,
-  { keys }: LocalContext,
-  {
-    body,
-    id,
-    revision,
-  }: { readonly id: string; readonly revision: string; readonly body: Uint8Array | undefined },
-): void {
+export function putLocal(turn: Turn, { keys }: LocalContext, { body, id, revision }: LocalVersion): void {
   const key = keys.ofText(keyKinds.local, id);
   if (body === undefined) turn.add({ kind: 'delete', key });
   else turn.add({ kind: 'put', key, value: encodeLocal(countOf(revision), body) });
@@ -87,11 +81,7 @@ export function putLocal(
  * Takes over another replica's version, or its deletion, unless the one here was written more often. When both were
  * written equally often, every replica keeps the version with the greater text.
  */
-export function keepLaterLocal(
-  turn: Turn,
-  context: LocalContext,
-  version: { readonly id: string; readonly revision: string; readonly body: Uint8Array | undefined },
-): void {
+export function keepLaterLocal(turn: Turn, context: LocalContext, version: LocalVersion): void {
   const present = inTurn(turn, context, version.id);
   if (present === undefined && version.body === undefined) return;
   const [count, countHere] = [

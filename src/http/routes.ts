@@ -54,7 +54,6 @@ import type { Exchange } from './exchange/exchange.ts';
 import { explain } from './mango/explain.ts';
 import { find } from './mango/find.ts';
 import { deleteIndex, listIndexes, postIndex } from './mango/index-endpoints.ts';
-import type { DatabaseLevel, ServerLevel } from './request/gate.ts';
 import type {
   DatabaseEndpoint,
   DocumentEndpoint,
@@ -63,26 +62,16 @@ import type {
   ServerEndpoint,
 } from './request/router.ts';
 
-function server(
-  level: ServerLevel,
-  handlers: Readonly<Record<string, ServerEndpoint['handle']>>,
-): Methods<ServerEndpoint> {
+function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
+  level: Endpoint['level'],
+  handlers: Readonly<Record<string, Endpoint['handle']>>,
+): Methods<Pick<Endpoint, 'level' | 'handle'>> {
   return new Map(Object.entries(handlers).map(([method, handle]) => [method, { level, handle }]));
 }
 
-function database(
-  level: DatabaseLevel,
-  handlers: Readonly<Record<string, DatabaseEndpoint['handle']>>,
-): Methods<DatabaseEndpoint> {
-  return new Map(Object.entries(handlers).map(([method, handle]) => [method, { level, handle }]));
-}
-
-function document(
-  level: DatabaseLevel,
-  handlers: Readonly<Record<string, DocumentEndpoint['handle']>>,
-): Methods<DocumentEndpoint> {
-  return new Map(Object.entries(handlers).map(([method, handle]) => [method, { level, handle }]));
-}
+const server = methodsOf<ServerEndpoint>;
+const database = methodsOf<DatabaseEndpoint>;
+const document = methodsOf<DocumentEndpoint>;
 
 /** A setting needs a higher level to change it than to read it. */
 function setting(
@@ -92,31 +81,20 @@ function setting(
   return new Map([...database('list', { GET: show }), ...database('database_admin', { PUT: change })]);
 }
 
-function notYet(what: string, methods: readonly string[]): Methods<DatabaseEndpoint> {
-  const handle = (): never => {
-    throw failure('not_implemented', `${what} are not offered by this node yet.`);
+function refusing(...why: Parameters<typeof failure>): Methods<DatabaseEndpoint> {
+  const refuse = (): never => {
+    throw failure(...why);
   };
-  return database('list', Object.fromEntries(methods.map((method) => [method, handle])));
+  return database('list', { GET: refuse, POST: refuse });
 }
 
+const search = refusing('not_implemented', 'Search indexes are not offered by this node yet.');
+
 /** CouchDB plans to remove show, list, update and rewrite functions, so they do not exist here. */
-const gone = database(
-  'document',
-  Object.fromEntries(['GET', 'POST', 'PUT', 'DELETE'].map((method) => [method, missing])),
-);
+const gone = database('document', { GET: missing, POST: missing, PUT: missing, DELETE: missing });
 
 /** A plain `missing` would make the client look for a document. */
-const partitions = database(
-  'list',
-  Object.fromEntries(
-    ['GET', 'POST'].map((method) => [
-      method,
-      () => {
-        throw failure('not_found', 'Databases have no partitions on this node.');
-      },
-    ]),
-  ),
-);
+const partitions = refusing('not_found', 'Databases have no partitions on this node.');
 
 function missing(): never {
   throw failure('not_found', 'missing');
@@ -236,8 +214,8 @@ export const routes: Routes = {
   inDesign: new Map([
     ['_view', database('list', { GET: queryView, POST: queryView })],
     ['_info', database('list', { GET: describeViews })],
-    ['_search', notYet('Search indexes', ['GET', 'POST'])],
-    ['_nouveau', notYet('Search indexes', ['GET', 'POST'])],
+    ['_search', search],
+    ['_nouveau', search],
     ['_show', gone],
     ['_list', gone],
     ['_update', gone],

@@ -7,6 +7,7 @@
 import { failure } from '../errors.ts';
 import type { PlainLevel } from '../store/plain-level.ts';
 import type { IndexedDocument } from './row-index.ts';
+import { u32 } from './row-index.ts';
 
 /** About what the keys of a row take besides its own key and id. */
 const rowBytes = 30;
@@ -26,7 +27,7 @@ export class IndexSizes {
   async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     let bytes = 0;
     for (const index of await this.#indexesOf(database)) {
-      const [from, to] = [prefixOf(index), prefixOf(index + 1)];
+      const [from, to] = [u32(index), u32(index + 1)];
       if (reclaims) await this.#level.compactRange(from, to);
       bytes += await this.#level.approximateSize(from, to);
     }
@@ -51,10 +52,4 @@ export class IndexSizes {
     }
     this.#written.set(database, (this.#written.get(database) ?? 0) + wanted);
   }
-}
-
-function prefixOf(index: number): Buffer {
-  const prefix = Buffer.alloc(4);
-  prefix.writeUInt32BE(index);
-  return prefix;
 }

@@ -46,7 +46,7 @@ import {
   type StoredDocument,
 } from './questions.ts';
 import { RowCache } from './row-cache.ts';
-import { type EmittedRow, type IndexedDocument, RowIndex, type RowRange } from './row-index.ts';
+import { type EmittedRow, type IndexedDocument, RowIndex, type RowRange, u32 } from './row-index.ts';
 import { isOverflow, userReducer } from './user-reducer.ts';
 
 /** A longer key is nearly always a mistake. */
@@ -241,7 +241,7 @@ export class IndexWork {
   }
 
   async #openIndex(number: number, definition: IndexDefinition): Promise<Opened> {
-    const mapper = this.#mapper(definition);
+    const mapper = definition.kind === 'fields' ? fieldMapper(definition) : this.#functionMapper(definition);
     const isRaw = definition.kind === 'map' && definition.collation === 'raw';
     const rows = await RowIndex.open<Header>(
       this.#level,
@@ -366,10 +366,6 @@ export class IndexWork {
   }
 
   // --- functions
-
-  #mapper(definition: IndexDefinition): Mapper {
-    return definition.kind === 'fields' ? fieldMapper(definition) : this.#functionMapper(definition);
-  }
 
   #functionMapper({ library, source }: Extract<IndexDefinition, { kind: 'map' }>): Mapper {
     const open = () => this.#compiled({ library, source });
@@ -682,10 +678,4 @@ function entry({ number, unusedSinceMs }: CatalogEntry): Buffer {
 function entryIn(value: Buffer): CatalogEntry {
   const number = value.readUInt32BE();
   return value.length === 4 ? { number } : { number, unusedSinceMs: value.readDoubleBE(4) };
-}
-
-function u32(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
 }

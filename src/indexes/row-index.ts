@@ -95,8 +95,7 @@ export class RowIndex<Header> {
     this.#cache = cache;
     this.#level = level;
     this.#sortKeys = sortKeys;
-    this.#prefix = Buffer.alloc(kindAt);
-    this.#prefix.writeUInt32BE(number);
+    this.#prefix = u32(number);
   }
 
   static async open<Header>(
@@ -156,9 +155,7 @@ export class RowIndex<Header> {
   }
 
   #next(): Buffer {
-    const next = Buffer.alloc(kindAt);
-    next.writeUInt32BE(this.#prefix.readUInt32BE() + 1);
-    return next;
+    return u32(this.#prefix.readUInt32BE() + 1);
   }
 
   /**
@@ -461,7 +458,7 @@ export class RowIndex<Header> {
    */
   async *#parts(
     { from = this.#key(kinds.row), to = this.#end(kinds.row) }: RowRange,
-    { descending, group }: PartOptions = { descending: false },
+    { descending, group }: PartOptions,
   ): AsyncIterable<Part> {
     while (this.#writing !== undefined) await this.#writing.catch(() => undefined);
     const stretches = this.#stretches;
@@ -473,7 +470,7 @@ export class RowIndex<Header> {
         const at = descending ? last - passed : first + passed;
         const { from: begins, summary } = stretches[at]!;
         const ends = stretches[at + 1]?.from ?? this.#end(kinds.row);
-        const limits = group === undefined ? { from, to } : group();
+        const limits = group();
         const isWhole =
           limits !== undefined && covers({ from, to }, begins, ends) && covers(limits, begins, ends);
         if (summary !== undefined && isWhole) {
@@ -542,7 +539,7 @@ export class RowIndex<Header> {
 
 interface PartOptions {
   readonly descending: boolean;
-  readonly group?: () => Required<RowRange> | undefined;
+  readonly group: () => Required<RowRange> | undefined;
 }
 
 type Part =
@@ -659,4 +656,10 @@ function keysIn(bytes: Buffer | undefined): Buffer[] {
     at += 4 + length;
   }
   return keys;
+}
+
+export function u32(value: number): Buffer {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32BE(value);
+  return bytes;
 }

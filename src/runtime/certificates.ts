@@ -69,25 +69,14 @@ export class Certificates {
 
   /** @throws OptionsError that names the file and says what is wrong with it */
   static async open(files: CertificateFiles, means: Means): Promise<Certificates> {
-    const contents = await read(files);
-    return new Certificates({ files, means, contents, material: check(files, contents, means.clock.now()) });
+    return new Certificates(files, means, await read(files));
   }
 
-  private constructor({
-    contents,
-    files,
-    material,
-    means,
-  }: {
-    readonly files: CertificateFiles;
-    readonly means: Means;
-    readonly contents: readonly (Buffer | undefined)[];
-    readonly material: Material;
-  }) {
+  private constructor(files: CertificateFiles, means: Means, contents: readonly (Buffer | undefined)[]) {
     this.#files = files;
     this.#means = means;
     this.#contents = contents;
-    this.#material = material;
+    this.#material = check(files, contents, means.clock.now());
     if (contents.every((content) => content === undefined)) return;
     this.#tellOfEnd();
     this.#lookLater();

@@ -161,14 +161,6 @@ export class Validation {
     return outcomes;
   }
 
-  /** The error for a write that would be refused now. Nothing is written. */
-  async refusalOf<Write extends AnyWrite>(
-    write: Write,
-    propose: JudgedWay<Write>['propose'],
-  ): Promise<TercetError | undefined> {
-    return (await this.judgeAll([write], propose)).refusal;
-  }
-
   /** Returns all writes in their order, those that pass with the functions that passed them, and the first refusal. */
   async judgeAll<Write extends AnyWrite>(
     writes: readonly Write[],

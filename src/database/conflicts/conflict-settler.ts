@@ -16,6 +16,7 @@ import { addRevision, type RevisionNode } from '../../document/graph/revision-gr
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import type { ResolvableLeaf, ResolverRule, Settlement } from '../../document/merge/resolve.ts';
 import { settleLeaves } from '../../document/merge/resolve.ts';
+import { sidesOf } from '../../document/synced-document.ts';
 import { choicesOfSides } from '../../document/text/text-ancestry.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';
@@ -29,7 +30,7 @@ import type { Turn } from '../writing/turn.ts';
 import { whileRoom } from '../writing/turn-cost.ts';
 import { beyondBudget, inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';
 import { gatherSides, type Sides, settleSides } from './merge-sides.ts';
-import { resolvableLeaf } from './siblings.ts';
+import { keepResolution, resolvableLeaf } from './siblings.ts';
 
 /** The greatest number of sides of one document that are settled together, and the approximate limit of their bytes. */
 const sidesTogether = 500;
@@ -215,7 +216,7 @@ export class ConflictSettler {
   #isGivenUp(head: Head): boolean {
     const tried = this.#givenUp.get(head.id);
     if (tried === undefined) return false;
-    const live = new Set(liveLeavesOf(head));
+    const live = new Set(sidesOf(head.graph));
     if (live.size >= tried.length && tried.some((revision) => live.has(revision))) return true;
     this.#givenUp.delete(head.id);
     return false;
@@ -262,7 +263,7 @@ function settleInTurn(turn: Turn, head: Head, attempt: Attempt, settings: ApplyS
 function mergeInPlace(turn: Turn, head: Head, wanted: Parameters<typeof gatherSides>[1]): Settlement | Heavy {
   const sides = gatherSides(head, wanted, (revision) => recordOf(turn, head, revision));
   if (sides === undefined || weightOf(sides) > inPlaceWeightMax)
-    return { kind: 'heavy', sides, live: liveLeavesOf(head) };
+    return { kind: 'heavy', sides, live: sidesOf(head.graph) };
   const result = settleSides(sides);
   if (result.kind !== 'needs') return result;
   return mergeInPlace(turn, head, { ...wanted, needed: [...wanted.needed, ...result.revisions] });
@@ -276,10 +277,6 @@ function namesOf(leaves: readonly ResolvableLeaf[]): string {
   return leaves.map(({ revision }) => revision).join();
 }
 
-function liveLeavesOf({ graph }: Head): readonly Revision[] {
-  return graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
-}
-
 /** Returns whether the document has changed. It then comes again, if it has further sides. */
 function keepSettlement(
   turn: Turn,
@@ -289,7 +286,7 @@ function keepSettlement(
 ): boolean {
   if (settlement.kind === 'ended') end(turn, head, settlement.revisions, settings);
   if (settlement.kind !== 'merged') return settlement.kind === 'ended';
-  const { deleted, parents, revision, stamp } = settlement.revision;
+  const { revision } = settlement.revision;
   const attachments = settlement.revision.attachments.map((stub) => {
     const isInherited = leaves[0]?.attachments.some(
       ({ blob, name }) => blob === stub.blob && name === stub.name,
@@ -297,11 +294,8 @@ function keepSettlement(
     // A content from another side is new on the branch that continues.
     return isInherited === true ? stub : { ...stub, revpos: generationOf(revision) };
   });
-  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return false;
-  const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
-  const { body } = settlement.revision;
-  settle(turn, head.id, head, graph, { revision, record: { attachments, body, stamp } }, settings);
-  return true;
+  const merged = { ...settlement.revision, attachments };
+  return keepResolution(turn, head, { kind: 'merged', revision: merged }, settings);
 }
 
 /** The best live leaves, at least two if there are so many. Nodes with the same leaves choose the same ones. */

@@ -4,10 +4,11 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';
 import { commonAncestor } from '../../document/merge/resolve.ts';
 import type { Stamp } from '../../document/stamp.ts';
+import { sidesOf } from '../../document/synced-document.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import { keyKinds } from '../../store/keys.ts';
 import type { DocumentContext } from '../reading/reads.ts';
-import { type BodyRecord, decodeBody, decodeHead, type Head } from '../storage/records.ts';
+import { headOf } from '../reading/reads.ts';
+import { type BodyRecord, decodeBody, type Head } from '../storage/records.ts';
 import { runJob } from './merge-queue.ts';
 import { type ComparedSides, type Differences, firstDifferences } from './shown-differences.ts';
 
@@ -76,10 +77,9 @@ function weightOf({ ancestor, sides }: ComparedSides): number {
 }
 
 function findSides(context: DocumentContext, id: string): Found | undefined {
-  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
-  const head = record && decodeHead(id, record);
+  const head = headOf(context, id);
   if (head === undefined || head.deleted) return undefined;
-  const live = head.graph.leaves.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
+  const live = sidesOf(head.graph);
   const shown = live.slice(0, sidesMax);
   const sides: ConflictSide[] = [];
   const compared: BodyRecord[] = [];
@@ -92,16 +92,14 @@ function findSides(context: DocumentContext, id: string): Found | undefined {
     sides.push({ revision, stamp: kept?.stamp, isCompared });
   }
   const common = shown.length > 1 ? commonAncestor(head.graph, shown) : 'none';
-  const base = common === 'none' || common === 'stemmed' ? undefined : recordIn(context, head, common);
+  const ancestor = common === 'none' || common === 'stemmed' ? undefined : common;
+  const base = ancestor && recordIn(context, head, ancestor);
   const parents = nodeOf(head.graph, head.winner)?.parents ?? [];
   const conflict = {
     winner: head.winner,
     sides,
     count: live.length,
-    ancestor:
-      common === 'none' || common === 'stemmed'
-        ? undefined
-        : { revision: common, isKept: base !== undefined },
+    ancestor: ancestor && { revision: ancestor, isKept: base !== undefined },
     mergedFrom: parents.length > 1 ? parents : [],
   };
   return { conflict, compared: { ancestor: base && contentOf(base), sides: compared } };

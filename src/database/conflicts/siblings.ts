@@ -104,18 +104,20 @@ function costOfMerge(contents: readonly BodyRecord[], costMax: number): number |
   return cost;
 }
 
+/** Returns whether a merge was added. */
 export function keepResolution(
   turn: Turn,
   head: Head,
   resolution: Resolution,
   settings: SettleSettings,
-): void {
-  if (resolution.kind !== 'merged') return;
+): boolean {
+  if (resolution.kind !== 'merged') return false;
   const { attachments, body, deleted, parents, revision, stamp } = resolution.revision;
-  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return;
+  if (!attachments.every((stub) => turn.willNameBlob(stub.blob))) return false;
   const { graph } = addRevision(head.graph, { revision, parents, deleted, stored: true });
   const record = { attachments, body, ...(stamp && { stamp }) };
   settle(turn, head.id, head, graph, { revision, record }, settings);
+  return true;
 }
 
 export function resolvableLeaf(turn: Turn, head: Head, { deleted, revision }: RevisionNode): ResolvableLeaf {

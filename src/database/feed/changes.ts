@@ -22,9 +22,9 @@ import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { Entry, KeyRange } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
 import type { ReadContext } from '../reading/reads.ts';
-import { openRevisions, readLeaf, withConflicts } from '../reading/reads.ts';
+import { headOf, openRevisions, readLeaf, withConflicts } from '../reading/reads.ts';
 import type { ChangeRecord } from '../storage/records.ts';
-import { decodeChange, decodeHead } from '../storage/records.ts';
+import { decodeChange } from '../storage/records.ts';
 import { BUCKET_SPAN } from '../writing/turn.ts';
 import { joinPlaces, type OtherFeeds } from './other-feeds.ts';
 
@@ -278,10 +278,9 @@ class FeedReader {
 
   #leaves(record: ChangeRecord): readonly Revision[] {
     if (record.leaves !== undefined) return record.leaves;
-    const head = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, record.id));
+    const head = headOf(this.#context, record.id);
     if (head === undefined) return [record.winner];
-    const { graph } = decodeHead(record.id, head);
-    return treeLeaves(graph, this.#context.digest).map((leaf) => leaf.revision);
+    return treeLeaves(head.graph, this.#context.digest).map((leaf) => leaf.revision);
   }
 
   #batch(rows: readonly ChangeRow[], pending: number | undefined): ChangesBatch {
@@ -344,10 +343,7 @@ export async function pendingAfter(
 }
 
 /** The number of entries of the by-sequence index in each {@link BUCKET_SPAN} sequences, for `pending`. */
-export async function readBuckets(
-  context: Pick<ReadContext, 'keys' | 'store'>,
-  lastSequence: number,
-): Promise<Map<number, number>> {
+export async function readBuckets(context: ReadContext, lastSequence: number): Promise<Map<number, number>> {
   const last = Math.floor(lastSequence / BUCKET_SPAN);
   const few = last < FEW_BUCKETS_MAX ? unlessLost(() => bucketsThrough(context, last)) : undefined;
   return few ?? scanBuckets(context);
@@ -356,10 +352,7 @@ export async function readBuckets(
 /** Up to this many buckets are read faster by their keys than by a scan. */
 const FEW_BUCKETS_MAX = 32;
 
-function bucketsThrough(
-  { keys, store }: Pick<ReadContext, 'keys' | 'store'>,
-  last: number,
-): Map<number, number> {
+function bucketsThrough({ keys, store }: ReadContext, last: number): Map<number, number> {
   const buckets = new Map<number, number>();
   for (let bucket = 0; bucket <= last; bucket++) {
     const value = store.get(keys.ofNumber(keyKinds.bucket, bucket));
@@ -372,10 +365,8 @@ function countIn(bucket: Uint8Array): number {
   return new DataView(bucket.buffer, bucket.byteOffset).getUint16(0);
 }
 
-async function scanBuckets({
-  keys,
-  store,
-}: Pick<ReadContext, 'keys' | 'store'>): Promise<Map<number, number>> {
+async function scanBuckets(context: ReadContext): Promise<Map<number, number>> {
+  const { keys, store } = context;
   const buckets = new Map<number, number>();
   let areLost = false;
   const onLost = () => {
@@ -386,13 +377,10 @@ async function scanBuckets({
       buckets.set(numberOf(key), countIn(value));
     }
   }
-  return areLost ? countBuckets({ keys, store }) : buckets;
+  return areLost ? countBuckets(context) : buckets;
 }
 
-async function countBuckets({
-  keys,
-  store,
-}: Pick<ReadContext, 'keys' | 'store'>): Promise<Map<number, number>> {
+async function countBuckets({ keys, store }: ReadContext): Promise<Map<number, number>> {
   const buckets = new Map<number, number>();
   for await (const entries of store.scan(keys.range(keyKinds.sequence), { keysOnly: true })) {
     for (const { key } of entries) {

@@ -15,7 +15,7 @@
 import { type Chapter, chapterAt, isWithin } from '../../replication/chapters.ts';
 import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
-import { type ReadContext, readDocument, readWinner } from '../reading/reads.ts';
+import { endScan, type ReadContext, readDocument, readWinner } from '../reading/reads.ts';
 import { type ChangeRecord, decodeChange, decodeHeadSummary } from '../storage/records.ts';
 import { readVanished, vanishedSince } from './vanished.ts';
 
@@ -80,7 +80,7 @@ export function indexFeed(context: IndexFeedContext, seen: IndexedPlace | undefi
   const entries = store.scan({ from: keys.ofNumber(keyKinds.sequence, from + 1), to });
   if (from > 0 && readVanished(context).forgottenPlace > from) {
     // A deletion was forgotten right before the scan, so the scan lacks it.
-    void giveUp(entries);
+    void endScan(entries);
     return indexFeed(context, seen);
   }
   const through = (at: number) => placeIn(context, at, vanished.purged);
@@ -114,11 +114,4 @@ function documentOf(context: ReadContext, { deleted, id, leaves, winner }: Chang
 function documentNow(context: ReadContext, id: string): DocumentRevision | undefined {
   const now = readDocument(context, id, { conflicts: true });
   return now.kind === 'found' ? now.document : undefined;
-}
-
-/** Ends a scan that was not read. It releases its snapshot only after one read. */
-async function giveUp(entries: AsyncIterable<unknown>): Promise<void> {
-  const iterator = entries[Symbol.asyncIterator]();
-  await iterator.next();
-  await iterator.return?.();
 }

@@ -7,9 +7,8 @@
  */
 
 import { isLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import type { DocumentContext } from '../reading/reads.ts';
 
 const idsMax = 1_000;
 const beyondAll = 1_000_000_000_000;
@@ -29,13 +28,7 @@ export interface VanishedDocument {
   readonly sequence: number;
 }
 
-export function readVanished({
-  keys,
-  store,
-}: {
-  readonly keys: DatabaseKeys;
-  readonly store: Pick<Store, 'get'>;
-}): Vanished {
+export function readVanished({ keys, store }: Pick<DocumentContext, 'keys' | 'store'>): Vanished {
   try {
     const record = store.get(keys.single(keyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };

@@ -3,17 +3,13 @@
  * then forgotten. Its key has only a digest of the id. leaderless/core/graves.ts explains its use.
  */
 
-import { decodeGraph, encodeGraph } from '../../document/graph/graph-codec.ts';
+import { decodeGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { tombstonesGraph } from '../../leaderless/core/graves.ts';
 
 /** An encoded graph begins with its version, which is lower than any digit that a revision can begin with. */
 const versionMax = 0x2f;
-
-export function encodeGrave(graph: RevisionGraph): Uint8Array {
-  return encodeGraph(graph);
-}
 
 /** Earlier builds wrote only the tombstones, separated by commas. */
 export function decodeGrave(bytes: Uint8Array): RevisionGraph {

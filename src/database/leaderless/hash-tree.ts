@@ -15,8 +15,9 @@
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors.ts';
+import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
 import { BucketSums } from '../../leaderless/core/bucket-sums.ts';
-import { type Grave, graveOf } from '../../leaderless/core/graves.ts';
+import { graveOf } from '../../leaderless/core/graves.ts';
 import {
   bucketCount,
   bucketOf,
@@ -47,13 +48,6 @@ export interface HashTreeContext {
   readonly keys: DatabaseKeys;
   readonly digest: Digest;
 }
-
-/** An entry that contributes to a bucket's sum: see contributionOf. */
-export type BucketEntry =
-  /** The leaves that CouchDB's clients see, best first. */
-  | { readonly kind: 'document'; readonly id: string; readonly leaves: readonly Revision[] }
-  /** A document that was forgotten with these leaves, which are all tombstones. Its contribution stays the same. */
-  | ({ readonly kind: 'grave' } & Grave);
 
 /** The number of buckets in one part. */
 const partBuckets = 256;
@@ -296,6 +290,7 @@ export class TurnSums {
     before: readonly Revision[] | undefined,
     now: readonly Revision[] | undefined,
   ): void {
+    if (before === undefined && now === undefined) return;
     const place = this.#placeOf(bucketOf(idDigest));
     if (before !== undefined) this.#sums.subtract(place, contributionOf(idDigest, before, this.#digest));
     if (now !== undefined) this.#sums.add(place, contributionOf(idDigest, now, this.#digest));

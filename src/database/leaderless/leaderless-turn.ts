@@ -3,6 +3,7 @@
  * it becomes durable in the turn's batch.
  */
 
+import { encodeGraph } from '../../document/graph/graph-codec.ts';
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
@@ -19,7 +20,7 @@ import type { DatabaseKeys } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import type { LeaderlessCorrection } from '../repair/recount.ts';
 import type { Head } from '../storage/records.ts';
-import { decodeGrave, encodeGrave } from './graves.ts';
+import { decodeGrave } from './graves.ts';
 import { type Deltas, type HashTree, type SumsChange, TurnSums } from './hash-tree.ts';
 import { TurnQuarantine } from './quarantine.ts';
 
@@ -182,7 +183,7 @@ export class LeaderlessTurn {
     const grave = this.#graves.get(idDigest);
     const leavesBefore = leavesOf(before?.graph ?? grave?.committed);
     const leavesNow = leavesOf(now?.graph ?? grave?.graph);
-    this.#replaceLeaves(idDigest, leavesBefore, leavesNow);
+    this.#sums.replace(idDigest, leavesBefore, leavesNow);
     if (this.#graves.size > 0) this.#accounted.add(idDigest);
     if (before === undefined && now !== undefined) this.#sums.come(idDigest, id);
     if (before !== undefined && now === undefined) this.#strays += 1;
@@ -215,11 +216,11 @@ export class LeaderlessTurn {
     let graves = this.#counters.graves + this.#gravesMissed;
     for (const [idDigest, { committed, graph }] of this.#graves) {
       if (graph === committed) continue;
-      if (!this.#accounted.has(idDigest)) this.#replaceLeaves(idDigest, leavesOf(committed), leavesOf(graph));
+      if (!this.#accounted.has(idDigest)) this.#sums.replace(idDigest, leavesOf(committed), leavesOf(graph));
       graves += (graph === undefined ? 0 : 1) - (committed === undefined ? 0 : 1);
       const key = keys.grave(idDigest);
       operations.push(
-        graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeGrave(graph) },
+        graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeGraph(graph) },
       );
     }
     const isNews =
@@ -228,15 +229,6 @@ export class LeaderlessTurn {
     const { quarantined, quarantinedBytes } = this.#quarantine?.finish(operations) ?? this.#counters;
     const [seen, strays] = [this.#seen, this.#strays];
     return { counters: { seen, deltas, strays, graves, quarantined, quarantinedBytes }, sums, isNews };
-  }
-
-  #replaceLeaves(
-    idDigest: string,
-    before: readonly Revision[] | undefined,
-    now: readonly Revision[] | undefined,
-  ): void {
-    if (before === undefined && now === undefined) return;
-    this.#sums.replace(idDigest, before, now);
   }
 
   #graveChange(idDigest: string): GraveChange {

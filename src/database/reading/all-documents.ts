@@ -72,11 +72,7 @@ function lostRow({ keys }: ReadContext, id: string): AllDocumentsRow {
 export function allDocumentsByIds(
   context: ReadContext,
   ids: readonly string[],
-  options: {
-    readonly includeDocuments?: boolean;
-    readonly conflicts?: boolean;
-    readonly showsLost?: boolean;
-  },
+  options: Pick<AllDocumentsQuery, 'includeDocuments' | 'conflicts' | 'showsLost'>,
 ): (AllDocumentsRow | undefined)[] {
   return ids.map((id) => {
     try {

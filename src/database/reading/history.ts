@@ -3,10 +3,9 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { isLeaf, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import type { Stamp } from '../../document/stamp.ts';
-import { keyKinds } from '../../store/keys.ts';
 import { recordIn } from '../conflicts/explained-conflict.ts';
-import { decodeHead } from '../storage/records.ts';
 import type { DocumentContext } from './reads.ts';
+import { headOf } from './reads.ts';
 
 /** A stamp is stored with its body. Earlier revisions go without theirs, so that one request cannot hold up the node. */
 const readBytesMax = 16_000_000;
@@ -24,9 +23,8 @@ export interface History {
 
 /** The latest `limit` revisions, also of a deleted document. Undefined when the document is unknown. */
 export function readHistory(context: DocumentContext, id: string, limit: number): History | undefined {
-  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
-  if (record === undefined) return undefined;
-  const head = decodeHead(id, record);
+  const head = headOf(context, id);
+  if (head === undefined) return undefined;
   const { graph, winner } = head;
   let bytes = 0;
   const revisions = graph.nodes.slice(0, limit).map((node) => {

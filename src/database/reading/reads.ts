@@ -154,7 +154,7 @@ function openNext(
   return head === undefined ? { kind: 'missing', revision } : open(context, head, revision, options);
 }
 
-function headOf(context: DocumentContext, id: string): Head | undefined {
+export function headOf(context: DocumentContext, id: string): Head | undefined {
   const record = context.store.get(context.keys.ofText(keyKinds.head, id));
   return record === undefined ? undefined : decodeHead(id, record);
 }
@@ -301,4 +301,9 @@ function needsGraph(options: ReadOptions): boolean {
     options.deletedConflicts === true ||
     options.localSequence === true
   );
+}
+
+/** Ends a scan that was not read. It releases its snapshot only after one read. */
+export async function endScan(scan: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of scan) return;
 }

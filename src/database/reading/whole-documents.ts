@@ -130,7 +130,7 @@ function wholeRevisionInTurn(turn: Turn, head: Head, revision: Revision): WholeR
   if (node === undefined || record === undefined) return undefined;
   const { body, stamp } = record;
   const { deleted } = node;
-  const attachments = record.attachments.map(stored);
+  const attachments = record.attachments.map(storedAttachment);
   const parents = node.parents.length > 1 ? node.parents : undefined;
   const path = pathOf(head.graph, revision);
   return { id: head.id, revision, deleted, body, attachments, path, parents, stamp };
@@ -138,12 +138,12 @@ function wholeRevisionInTurn(turn: Turn, head: Head, revision: Revision): WholeR
 
 export function wholeRevision(document: DocumentRevision): WholeRevision {
   const { body, deleted, id, parents, revision, stamp } = document;
-  const attachments = document.attachments.map(stored);
+  const attachments = document.attachments.map(storedAttachment);
   const path = document.path ?? { start: generationOf(revision), ids: [digestOf(revision)] };
   return { id, revision, deleted, body, attachments, path, parents, stamp };
 }
 
-function stored(stub: AttachmentStub): WholeRevision['attachments'][number] {
+export function storedAttachment(stub: AttachmentStub): WholeRevision['attachments'][number] {
   const { name, contentType, blob, digest, length, revpos } = stub;
   return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
 }

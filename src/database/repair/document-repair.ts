@@ -170,17 +170,12 @@ export class DocumentRepair {
 }
 
 /** Undefined once the signal aborts, because an answer may take longer than a node has for stopping. */
-async function unlessStopped<Result>(
-  work: Promise<Result>,
-  signal: AbortSignal,
-): Promise<Result | undefined> {
+function unlessStopped<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
   const stopped = new Promise<undefined>((resolve) => {
     if (signal.aborted) resolve(undefined);
     signal.addEventListener('abort', () => resolve(undefined), { once: true });
   });
-  const result = await Promise.race([work.catch((error: unknown) => ({ error })), stopped]);
-  if (typeof result === 'object' && result !== null && 'error' in result) throw result.error;
-  return result;
+  return Promise.race([work, stopped]);
 }
 
 interface About extends Readonly<Record<string, unknown>> {

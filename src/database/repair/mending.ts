@@ -29,6 +29,8 @@ import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { applyBurial } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
+import { endScan } from '../reading/reads.ts';
+import { storedAttachment } from '../reading/whole-documents.ts';
 import type { Blobs } from '../storage/blobs.ts';
 import { type BodyRecord, decodeBody, decodeHead, decodeHeadBody } from '../storage/records.ts';
 import { type ApplySettings, applyTogether } from '../writing/apply.ts';
@@ -457,12 +459,6 @@ function salvagedRevision(
     stamp,
     path: { start: generation, ids: ids.map(digestOf) },
     ...(parents.length > 1 && { parents }),
-    attachments: attachments.map(({ blob, contentType, digest, length, name, revpos }) => {
-      return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
-    }),
+    attachments: attachments.map(storedAttachment),
   };
-}
-
-async function endScan(scan: AsyncIterable<unknown>): Promise<void> {
-  for await (const _ of scan) return;
 }

@@ -213,15 +213,12 @@ export class Blobs {
     blob: string,
     range?: { readonly start: number; readonly end: number },
   ): AsyncIterable<Uint8Array> {
-    const record = this.#record(blob);
-    if (record === undefined) throw failure('not_found', 'The content of the attachment is not here.');
-    const { keys, store } = this.#context;
+    const record = this.chunksOf(blob);
     const end = Math.min(range?.end ?? record.length, record.length);
     let at = range?.start ?? 0;
     while (at < end) {
       const index = Math.floor(at / CHUNK_BYTES);
-      const chunk = store.get(keys.chunk(record.chunkSet, index));
-      if (chunk === undefined) throw new Error(`chunk ${index} of blob ${blob} is missing`);
+      const chunk = this.chunk(record.chunkSet, index);
       const chunkStart = index * CHUNK_BYTES;
       const part = chunk.subarray(at - chunkStart, Math.min(end - chunkStart, chunk.length));
       at += part.length;

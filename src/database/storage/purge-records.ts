@@ -3,7 +3,7 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import type { ReadContext } from '../reading/reads.ts';
 import type { Turn } from '../writing/turn.ts';
 
 export interface PurgeRecord {
@@ -33,13 +33,7 @@ export function forgetPurges(
 }
 
 /** The records, oldest first. */
-export async function* purgeRecords({
-  keys,
-  store,
-}: {
-  readonly keys: DatabaseKeys;
-  readonly store: Store;
-}): AsyncIterable<readonly PurgeRecord[]> {
+export async function* purgeRecords({ keys, store }: ReadContext): AsyncIterable<readonly PurgeRecord[]> {
   for await (const entries of store.scan(keys.range(keyKinds.purge))) {
     yield entries.map(({ value }) => JSON.parse(Buffer.from(value).toString('utf8')) as PurgeRecord);
   }

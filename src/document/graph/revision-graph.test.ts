@@ -4,7 +4,6 @@ import { graphOfAll, graphs, histories, threeReplicas } from '../../../test/arbi
 import { compareRevisions, generationOf, normalizedParents, type Revision } from './revision.ts';
 import {
   addRevision,
-  deletedLeaves,
   emptyGraph,
   isLeaf,
   leavesOf,
@@ -175,7 +174,7 @@ describe('the leaves', () => {
     ]);
     expect(winnerOf(graph)?.revision).toBe('2-c');
     expect(liveConflicts(graph).map((leaf) => leaf.revision)).toEqual(['2-b', '1-a']);
-    expect(deletedLeaves(graph).map((leaf) => leaf.revision)).toEqual(['10-a', '3-d']);
+    expect(graph.leaves.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision)).toEqual(['10-a', '3-d']);
   });
 
   it('are recognised, and nothing else is', () => {

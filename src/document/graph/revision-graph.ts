@@ -72,11 +72,6 @@ export function liveConflicts(graph: RevisionGraph): readonly RevisionNode[] {
   return graph.leaves.length < 2 ? [] : graph.leaves.slice(1).filter((leaf) => !leaf.deleted);
 }
 
-/** Tombstones among the leaves other than the winner, best first. */
-export function deletedLeaves(graph: RevisionGraph): readonly RevisionNode[] {
-  return graph.leaves.length < 2 ? [] : graph.leaves.slice(1).filter((leaf) => leaf.deleted);
-}
-
 export function nodeOf(graph: RevisionGraph, revision: Revision): RevisionNode | undefined {
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }

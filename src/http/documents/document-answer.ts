@@ -7,7 +7,7 @@
 
 import { randomBytes } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision } from '../../database/model.ts';
+import type { DocumentRevision, ReadOptions } from '../../database/model.ts';
 import {
   type AttachmentStub,
   documentParts,
@@ -16,7 +16,7 @@ import {
 } from '../../document/document.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
-import { TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { StreamedAnswer } from '../exchange/streamed-answer.ts';
 import { asObject } from '../input/json-guard.ts';
@@ -229,4 +229,15 @@ async function writeBase64(answer: StreamedAnswer, content: AsyncIterable<Uint8A
     if (answer.isFull) await answer.flush(bytes.length);
   }
   answer.text(waiting.toString('base64'));
+}
+
+/** @throws TercetError `not_found` with CouchDB's reason, `missing` or `deleted` */
+export function foundDocument(
+  reader: Pick<Database, 'read'>,
+  id: string,
+  options: ReadOptions,
+): DocumentRevision {
+  const outcome = reader.read(id, options);
+  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
+  return outcome.document;
 }

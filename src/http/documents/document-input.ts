@@ -11,14 +11,19 @@ import type {
   ReplicatedRevision,
 } from '../../database/model.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
-import { type AttachmentInput, type ParsedDocument, parseDocument } from '../../document/document.ts';
+import {
+  type AttachmentInput,
+  type AttachmentStub,
+  type ParsedDocument,
+  parseDocument,
+} from '../../document/document.ts';
 import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { documentsDepthMax, parseBody, unpacked, unpackingBytes } from '../exchange/body.ts';
+import { documentsDepthMax, inOnePiece, parseBody, unpacked, unpackingBytes } from '../exchange/body.ts';
 import { taggedText } from '../exchange/entity-tag.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { requireSmallRecord, roomOf } from '../exchange/user-room.ts';
@@ -40,6 +45,8 @@ export type FollowingContents = ReadonlyMap<string, BlobReference>;
 
 /** Most bytes of one request's attachments that are stored at the same time. */
 export const storedTogetherBytes = 8_000_000;
+
+const emptyBody = Buffer.from('{}');
 
 /**
  * @param madeBody of a long document (long-documents.ts)
@@ -235,7 +242,7 @@ async function storeInline(
   encoding: 'gzip' | undefined,
 ): Promise<BlobReference> {
   const arrived = exchange.contents?.marked(base64);
-  const bytes = arrived?.read() ?? once(Buffer.from(base64, 'base64'));
+  const bytes = arrived?.read() ?? inOnePiece(Buffer.from(base64, 'base64'));
   return storeSent(exchange, database, encoding === 'gzip' ? unpacked(exchange, bytes) : (arrived ?? bytes));
 }
 
@@ -248,10 +255,6 @@ export function storeSent(
   const room = roomOf(exchange, database);
   const { services, writeOptions } = exchange;
   return database.storeBlob(content, services.http.limits.attachmentBytesMax, { ...writeOptions, room });
-}
-
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }
 
 /**
@@ -350,4 +353,23 @@ export function revisionParameter(text: string): Revision {
   const revision = parseRevision(text);
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
+}
+
+/** A document that a request changes without sending it. */
+export function unsentDocument(
+  id: string,
+  { body = emptyBody, deleted = false, revision }: Partial<ParsedDocument>,
+): IncomingDocument {
+  return { id, parsed: { id, revision, deleted, path: undefined, stamp: undefined, body, attachments: [] } };
+}
+
+/** A stored attachment, for another revision or document. The content is not stored again. */
+export function copiedAttachment({
+  blob,
+  contentType,
+  digest,
+  length,
+  name,
+}: AttachmentStub): AttachmentEdit {
+  return { kind: 'stored', name, contentType, blob: { blob, digest, length } };
 }

@@ -2,10 +2,9 @@
 
 import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
-import type { AttachmentEdit, BlobReference, DocumentRevision } from '../../database/model.ts';
+import type { AttachmentEdit, BlobReference, DocumentEdit, DocumentRevision } from '../../database/model.ts';
 import { checkAttachmentName, checkContentType, isContentType } from '../../document/attachment-input.ts';
-import { type AttachmentStub, checkDocumentId, type ParsedDocument } from '../../document/document.ts';
-import type { Revision } from '../../document/graph/revision.ts';
+import { type AttachmentStub, checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors.ts';
 import { MeasuredContent } from '../../runtime/gzip-content.ts';
 import { contentOf, requireReader } from '../documents/document-answer.ts';
@@ -15,6 +14,7 @@ import {
   documentEdit,
   revisionParameter,
   storeSent,
+  unsentDocument,
   writtenRevision,
 } from '../documents/document-input.ts';
 import { baseReadable, writeEdits } from '../documents/repeated-writes.ts';
@@ -29,7 +29,6 @@ import type { DocumentTarget } from '../request/router.ts';
 import { locationHeader } from './document-writing.ts';
 
 const contentTypeDefault = 'application/octet-stream';
-const emptyBody = Buffer.from('{}');
 
 export async function readAttachment(
   exchange: Exchange,
@@ -119,16 +118,13 @@ export async function putAttachment(
   const base = baseRevision(exchange, undefined);
   await baseReadable(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
-  await admitChange(exchange, database, { id: target.id, document, base });
+  // The body does not change, so a hook may refuse a change but not alter it.
+  const changed = unsentDocument(target.id, { revision: base, ...(document && { body: document.body }) });
+  await admit(exchange, database, changed);
   const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
-  const change = {
-    id: target.id,
-    document,
-    base,
-    attachments: [...kept, { kind: 'stored', name, contentType, blob }],
-  } as const;
-  await saveChange(exchange, database, change, 201, locationHeader(database, target.id, name));
+  const edit = documentEdit(exchange, changed, base, [...kept, { kind: 'stored', name, contentType, blob }]);
+  await saveChange(exchange, database, edit, 201, locationHeader(database, target.id, name));
 }
 
 /** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */
@@ -157,23 +153,17 @@ export async function deleteAttachment(
   if (!document.attachments.some((stub) => stub.name === target.attachment)) {
     throw failure('not_found', 'Document is missing attachment');
   }
-  await admitChange(exchange, database, { id: target.id, document, base });
+  const changed = unsentDocument(target.id, { revision: base, body: document.body });
+  await admit(exchange, database, changed);
   const attachments = otherAttachments(document, target.attachment ?? '');
-  await saveChange(exchange, database, { id: target.id, document, base, attachments }, 200);
-}
-
-interface Change {
-  readonly id: string;
-  /** The document that gets or loses the attachment. Undefined: the attachment creates the document. */
-  readonly document: DocumentRevision | undefined;
-  readonly base: Revision | undefined;
+  await saveChange(exchange, database, documentEdit(exchange, changed, base, attachments), 200);
 }
 
 /** Refuses a hopeless change before its content is sent. @throws TercetError `conflict`, `forbidden`, `unauthorized` */
 function documentToChange(
   exchange: Exchange,
   database: Database,
-  { id, base }: Omit<Change, 'document'>,
+  { id, base }: Pick<DocumentEdit, 'base' | 'id'>,
 ): DocumentRevision | undefined {
   requireDocumentWrite(exchange, database, id);
   const outcome = database.read(id, base === undefined ? {} : { revision: base });
@@ -185,36 +175,16 @@ function documentToChange(
   return outcome.document;
 }
 
-/** The body does not change, so a hook may refuse a change but not alter it. */
-async function admitChange(
-  exchange: Exchange,
-  database: Database,
-  { id, document, base }: Change,
-): Promise<void> {
-  await admit(exchange, database, { id, parsed: parsedChange(id, document, base) });
-}
-
 async function saveChange(
   exchange: Exchange,
   database: Database,
-  change: Change & { readonly attachments: readonly AttachmentEdit[] },
+  edit: DocumentEdit,
   status: 200 | 201,
   headers: readonly string[] = [],
 ): Promise<void> {
-  const { id, document, base, attachments } = change;
-  const edit = documentEdit(exchange, { id, parsed: parsedChange(id, document, base) }, base, attachments);
   const [outcome] = await writeEdits(exchange, database, [edit]);
   const revision = writtenRevision(outcome);
-  sendJson(exchange, status, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
-}
-
-function parsedChange(
-  id: string,
-  document: DocumentRevision | undefined,
-  revision: Revision | undefined,
-): ParsedDocument {
-  const body = document?.body ?? emptyBody;
-  return { id, revision, deleted: false, path: undefined, stamp: undefined, body, attachments: [] };
+  sendJson(exchange, status, { ok: true, id: edit.id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
 }
 
 function otherAttachments(document: DocumentRevision | undefined, name: string): AttachmentEdit[] {

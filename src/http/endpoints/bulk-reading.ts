@@ -183,11 +183,17 @@ async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<vo
   const answer = startStream(reading.exchange);
   if (answer === undefined) return;
   let separator = '{"results":[\n';
-  for await (const row of lookedUp(reading, wanted)) {
-    answer.text(`${separator}{"id":${JSON.stringify(row.wanted.id)},"docs":[`);
+  for await (const { found, wanted: item } of lookedUp(reading, wanted)) {
+    answer.text(`${separator}{"id":${JSON.stringify(item.id)},"docs":[`);
     separator = ',\n';
-    const pending = writeRow(reading, answer, row);
-    if (pending !== undefined) await pending;
+    const revisions = found.kind === 'revisions' ? found.revisions : [];
+    if (revisions.length === 0)
+      answer.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
+    for (const [place, revision] of revisions.entries()) {
+      if (place > 0) answer.text(',');
+      const pending = writeItem(reading, answer, { wanted: item, revision });
+      if (pending !== undefined) await pending;
+    }
     answer.text(']}');
     if (answer.isFull) await answer.flush();
     const turn = yieldIfDue(reading.exchange.tenant);
@@ -195,42 +201,6 @@ async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<vo
   }
   answer.text(wanted.length === 0 ? '{"results":[]}\n' : '\n]}\n');
   answer.end();
-}
-
-/** Synchronous unless there are attachments to read. */
-function writeRow(
-  reading: Reading,
-  answer: StreamedAnswer,
-  { found, wanted }: Row,
-): Promise<void> | undefined {
-  if (found.kind === 'refused') {
-    answer.text(errorItem(wanted, found.error));
-    return undefined;
-  }
-  const [first, ...rest] = found.revisions;
-  if (first === undefined) {
-    answer.text(errorItem(wanted, missing()));
-    return undefined;
-  }
-  const pending = writeItem(reading, answer, { wanted, revision: first });
-  if (rest.length === 0) return pending;
-  return writeRest(reading, answer, { wanted, rest, pending });
-}
-
-async function writeRest(
-  reading: Reading,
-  answer: StreamedAnswer,
-  row: {
-    readonly wanted: Wanted;
-    readonly rest: readonly OpenRevision[];
-    readonly pending: Promise<void> | undefined;
-  },
-): Promise<void> {
-  await row.pending;
-  for (const revision of row.rest) {
-    answer.text(',');
-    await writeItem(reading, answer, { wanted: row.wanted, revision });
-  }
 }
 
 function writeItem(

@@ -96,26 +96,22 @@ function sendRow(sending: Sending, row: ChangeRow, number: number): Promise<void
   const sequence = (number - 1) % view.sequenceInterval === 0 ? row.sequence : null;
   feed.openRow();
   answer.text(rowHead(row, sequence));
-  if (!view.includeDocuments) {
-    answer.text('}');
-    feed.closeRow(sequence);
-    return undefined;
-  }
-  answer.text(',"doc":');
-  const close = (): void => {
+  const close = (): undefined => {
     answer.text('}');
     feed.closeRow(sequence);
   };
+  if (!view.includeDocuments) return close();
+  answer.text(',"doc":');
   if (row.document === undefined) {
     answer.text('null');
-    return close() as undefined;
+    return close();
   }
   if (view.shown !== undefined) {
     const shown = view.shown(renderForReader(sending.exchange, sending.database, row.document));
     return shown.then((text) => answer.text(text)).then(close);
   }
   const pending = writeDocument(sending.exchange, sending.database, answer, row.document, view.document);
-  return pending === undefined ? (close() as undefined) : pending.then(close);
+  return pending === undefined ? close() : pending.then(close);
 }
 
 function rowHead(row: ChangeRow, sequence: string | null): string {

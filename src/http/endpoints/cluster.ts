@@ -1,6 +1,5 @@
 /** `/_cluster`: the group of single-leader databases, and its leader. */
 
-import type { AckSettings } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { ClusterServices, ClusterStatus, JsonObject, Services } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
@@ -8,6 +7,7 @@ import { diskCode, diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.t
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { missingVotes, shownSilences, silenceOfPeers, silenceOfRegions } from '../exchange/silence.ts';
+import { shownAckSettings } from '../input/ack-parameters.ts';
 import { asObject, member, parseJson } from '../input/json-guard.ts';
 import { count, flag } from '../input/query.ts';
 import { goToLeader } from '../request/at-leader.ts';
@@ -67,7 +67,9 @@ export function shownCluster(
     leader_choice: cluster.leaderChoice,
     follower_writes: cluster.followerWrites,
     read_lease: cluster.readLease,
-    acknowledgement: Object.fromEntries(policies.slice(0, limit).map(shownPolicy)),
+    acknowledgement: Object.fromEntries(
+      policies.slice(0, limit).map(([name, ack]) => [name, shownAckSettings(ack)]),
+    ),
     acknowledgement_total: policies.length,
     epochs: epochs.map((epoch) => ({
       term: epoch.term,
@@ -136,11 +138,6 @@ function shownSplit(services: Services, { split }: ClusterStatus): object | null
 
 function shownQuorum({ voters, needed, inTouch }: NonNullable<ClusterStatus['quorum']>): object {
   return { voters, needed, in_touch: inTouch ?? null };
-}
-
-function shownPolicy([name, { policy, followers, onTimeout, timeoutMs }]: readonly [string, AckSettings]) {
-  const wanted = policy === 'semi-sync' ? { followers } : {};
-  return [name, { ack: policy, ...wanted, on_timeout: onTimeout, ack_timeout_ms: timeoutMs }] as const;
 }
 
 /** `DELETE /_cluster/nodes/{name}`; nothing else below `/_cluster` can be deleted. */

@@ -49,15 +49,6 @@ const options: Readonly<Record<string, string>> = {
   'log/level': '--log-level',
 };
 
-export function showConfiguration(exchange: Exchange, path: readonly string[]): void {
-  let place: Sections | Sections[string] | string = configuration(exchange);
-  for (const name of path) {
-    if (typeof place === 'string' || !Object.hasOwn(place, name)) throw unknownSetting();
-    place = place[name] as Sections[string] | string;
-  }
-  sendJson(exchange, 200, place);
-}
-
 /** PUT with a JSON string, or DELETE. Answers with the previous value. */
 export async function changeConfiguration(exchange: Exchange, path: readonly string[]): Promise<void> {
   const [section = '', name = '', ...below] = path;
@@ -124,7 +115,7 @@ function currentName(section: string): string {
   return section === 'couch_httpd_auth' ? 'chttpd_auth' : section;
 }
 
-function configuration(exchange: Exchange): Sections {
+export function configuration(exchange: Exchange): Sections {
   const { access, http, node, settings, userDatabases } = exchange.services;
   const { cors, limits } = http;
   const written = settings?.sections().get('cors');
@@ -163,4 +154,14 @@ function textOf(value: unknown): string {
 
 function unknownSetting(): TercetError {
   return failure('not_found', 'unknown_config_value');
+}
+
+/** The part of the settings or statistics that a path names. */
+export function descend(tree: object, path: readonly string[]): unknown {
+  let place: unknown = tree;
+  for (const name of path) {
+    if (typeof place !== 'object' || place === null || !Object.hasOwn(place, name)) throw unknownSetting();
+    place = Reflect.get(place, name);
+  }
+  return place;
 }

@@ -13,7 +13,7 @@ import { limits } from '../../config.ts';
 import type { ConflictRow } from '../../database/conflicts/conflict-list.ts';
 import type { ConflictOutline } from '../../database/conflicts/explained-conflict.ts';
 import type { Database } from '../../database/database.ts';
-import type { AttachmentEdit, DocumentRevision } from '../../database/model.ts';
+import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
@@ -23,6 +23,7 @@ import type { JsonObject } from '../../services/services.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import {
   admit,
+  copiedAttachment,
   documentEdit,
   type IncomingDocument,
   needsAdmission,
@@ -201,18 +202,8 @@ async function keptContent(
   // A hook decides by the content of the document.
   const value = needsAdmission(exchange, database, id) ? asObject(readJsonText(body)) : {};
   const incoming = await admitted(exchange, database, { id, parsed }, value);
-  return { incoming, attachments: attachments.map(copied) };
-}
-
-/** The surviving branch may not have had this content before, so the content counts as written now. */
-function copied({
-  blob,
-  contentType,
-  digest,
-  length,
-  name,
-}: DocumentRevision['attachments'][number]): AttachmentEdit {
-  return { kind: 'stored', name, contentType, blob: { blob, digest, length } };
+  // The surviving branch may not have had this content before, so the content counts as written now.
+  return { incoming, attachments: attachments.map(copiedAttachment) };
 }
 
 async function admitted(
@@ -221,9 +212,7 @@ async function admitted(
   incoming: IncomingDocument,
   value: JsonObject,
 ): Promise<IncomingDocument> {
-  const settled = needsAdmission(exchange, database, incoming.id)
-    ? await admit(exchange, database, incoming, value)
-    : incoming;
+  const settled = await admit(exchange, database, incoming, value);
   await requireDesign(exchange, settled);
   refuseHalfCharacters(settled);
   return settled;

@@ -3,7 +3,6 @@
 import type { Database } from '../../database/database.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import { replicationDefault } from '../../database/replication-default.ts';
-import type { ConflictResolver } from '../../database/settings.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { JsonObject, OwnerReplacement } from '../../services/services.ts';
 import { isPulled } from '../../strategies.ts';
@@ -33,7 +32,8 @@ export async function createDatabase(exchange: Exchange): Promise<void> {
   const { cluster, databases } = exchange.services;
   const name = exchange.segments[0] as string;
   checkShards(exchange.query);
-  const { resolver, wanted } = await wantedReplication(exchange);
+  const { parameters, wanted } = await wantedReplication(exchange);
+  const resolver = isPulled(wanted) ? conflictResolver(parameters) : undefined;
   if (cluster !== undefined) {
     if ((await goToLeader(exchange, cluster)) === 'answered') return;
     await cluster.createDatabase(name, wanted);
@@ -62,17 +62,11 @@ function checkShards(query: Query): void {
   if ((query.get('engine') ?? 'couch') !== 'couch') throw failure('bad_request', 'invalid_engine_extension');
 }
 
-interface WantedReplication {
-  readonly wanted: ReplicationChoice;
-  /** Only for multi-leader databases. */
-  readonly resolver: ConflictResolver | undefined;
-}
-
 /**
  * Reads the strategy from the query, or from a body `{"replication": {"strategy": …}}`. @throws TercetError `not_implemented`,
  * `bad_request`
  */
-async function wantedReplication(exchange: Exchange): Promise<WantedReplication> {
+async function wantedReplication(exchange: Exchange) {
   const { query, services, request } = exchange;
   const inQuery = query.get('strategy');
   const standard = services.cluster === undefined ? 'multi-leader' : replicationDefault.strategy;
@@ -80,14 +74,14 @@ async function wantedReplication(exchange: Exchange): Promise<WantedReplication>
     const parameters = queryParameters(query);
     const wanted = replicationChoice(parameters, { nodes: nodesOf(exchange), standard });
     mustBeOfStrategy(query, wanted);
-    return { wanted, resolver: isPulled(wanted) ? conflictResolver(parameters) : undefined };
+    return { parameters, wanted };
   }
   const body = asObject(parseJson(await holdBody(exchange, settingsBytesMax), settingsDepthMax));
   const replication = asObject(member(body, 'replication') ?? {}, '`replication` must be a JSON object.');
   const parameters = objectParameters(replication);
   const wanted = replicationChoice(parameters, { nodes: nodesOf(exchange), standard });
   mustBeKnown(replication, wanted);
-  return { wanted, resolver: isPulled(wanted) ? conflictResolver(parameters) : undefined };
+  return { parameters, wanted };
 }
 
 /** How many nodes can hold a database. */

@@ -7,6 +7,7 @@ import { failure } from '../../errors.ts';
 import {
   contentsFor,
   type DocumentView,
+  foundDocument,
   renderForReader,
   withoutHiddenPath,
   writeDocument,
@@ -47,7 +48,8 @@ export function readDocument(
     return readLocalDocument(exchange, database, target);
   }
   const reader = exchange.terms.documents ?? database;
-  if (query.size === 0) return sendDocument(exchange, database, found(reader, target.id, noOptions), true);
+  if (query.size === 0)
+    return sendDocument(exchange, database, foundDocument(reader, target.id, noOptions), true);
   if (query.has('open_revs')) return readOpenRevisions(exchange, database, target.id);
   if (flag(query, 'explain_conflicts')) return explainConflict(exchange, database, target.id);
   if (query.get('revisions') === 'graph') return showHistory(exchange, database, target.id);
@@ -61,16 +63,9 @@ export function readDocument(
 function readView(exchange: Exchange, database: Database, target: DocumentTarget): void | Promise<void> {
   const { query } = exchange;
   const view = documentView(query, query.get('atts_since'));
-  const document = found(exchange.terms.documents ?? database, target.id, readOptions(query, view));
+  const document = foundDocument(exchange.terms.documents ?? database, target.id, readOptions(query, view));
   if (contentsFor(document, view).length > 0) return sendWithContent(exchange, database, document, view);
   sendDocument(exchange, database, withoutHiddenPath(document, view), hasStableAnswer(query));
-}
-
-/** @throws TercetError `not_found` with CouchDB's reason, `missing` or `deleted` */
-function found(reader: DocumentReader, id: string, options: ReadOptions): DocumentRevision {
-  const outcome = reader.read(id, options);
-  if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
-  return outcome.document;
 }
 
 function sendDocument(

@@ -10,10 +10,11 @@ import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { ascendingId } from '../documents/ascending-ids.ts';
 import { requireDesign } from '../documents/design-document.ts';
-import { requireReader } from '../documents/document-answer.ts';
+import { foundDocument, requireReader } from '../documents/document-answer.ts';
 import {
   admit,
   baseRevision,
+  copiedAttachment,
   documentEdit,
   type FollowingContents,
   type IncomingDocument,
@@ -27,6 +28,7 @@ import {
   replicatedRevision,
   revisionParameter,
   storeAttachments,
+  unsentDocument,
   writtenRevision,
 } from '../documents/document-input.ts';
 import { longBody, type MadeBody } from '../documents/long-documents.ts';
@@ -45,8 +47,6 @@ import { readRelated } from './related-body.ts';
 
 /** Node's HTTP clients, and so a node that forwards, drop an answer whose head has more than 16 KiB. */
 const locationLengthMax = 15_000;
-
-const tombstoneBody = Buffer.from('{}');
 
 export function putDocument(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   const { id } = target;
@@ -203,16 +203,7 @@ export async function deleteDocument(
     throw outcome.kind === 'found' ? failure('conflict') : failure('not_found', outcome.kind);
   }
   await requireAlive(exchange, database, id, base);
-  const parsed: ParsedDocument = {
-    id,
-    revision: base,
-    deleted: true,
-    path: undefined,
-    stamp: undefined,
-    body: tombstoneBody,
-    attachments: [],
-  };
-  const settled = await admit(exchange, database, { id, parsed }, {});
+  const settled = await admit(exchange, database, unsentDocument(id, { revision: base, deleted: true }), {});
   const [outcome] = await writeEdits(exchange, database, [documentEdit(exchange, settled, base, [])]);
   const revision = await deletedRevision(database, id, outcome);
   sendJson(exchange, 200, { ok: true, id, rev: revision }, ['ETag', `"${revision}"`]);
@@ -256,9 +247,8 @@ export async function copyDocument(
   const destination = parseDestination(exchange.header('destination'));
   const named = exchange.query.get('rev');
   await database.readable(target.id);
-  const source = database.read(target.id, named === undefined ? {} : { revision: revisionParameter(named) });
-  if (source.kind !== 'found') throw failure('not_found', source.kind);
-  const { body, attachments } = source.document;
+  const options = named === undefined ? {} : { revision: revisionParameter(named) };
+  const { body, attachments } = foundDocument(database, target.id, options);
   if (destination.id.startsWith('_local/')) return copyToLocal(exchange, database, { body, destination });
   const base = destination.rev === undefined ? undefined : revisionParameter(destination.rev);
   const parsed: ParsedDocument = {
@@ -268,10 +258,7 @@ export async function copyDocument(
   };
   const settled = await admit(exchange, database, { id: destination.id, parsed });
   await requireDesign(exchange, settled);
-  const copies = attachments.map(({ name, contentType, blob, digest, length }) => {
-    return { kind: 'stored', name, contentType, blob: { blob, digest, length } } as const;
-  });
-  const edit = documentEdit(exchange, settled, base, copies);
+  const edit = documentEdit(exchange, settled, base, attachments.map(copiedAttachment));
   const [outcome] = await writeEdits(exchange, database, [edit]);
   sendWritten(exchange, database, { id: destination.id, revision: writtenRevision(outcome) });
 }

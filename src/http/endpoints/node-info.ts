@@ -4,7 +4,7 @@ import { memoryUsage } from 'node:process';
 import { failure, type TercetError } from '../../errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { changeConfiguration, showConfiguration } from './configuration.ts';
+import { changeConfiguration, configuration, descend } from './configuration.ts';
 
 export function showNode(exchange: Exchange): void {
   const [, name, section, ...path] = exchange.segments;
@@ -13,7 +13,7 @@ export function showNode(exchange: Exchange): void {
   if (section === undefined) sendJson(exchange, 200, { name: own });
   else if (section === '_stats') sendJson(exchange, 200, descend(statistics(exchange), path));
   else if (section === '_system') sendJson(exchange, 200, systemState(exchange));
-  else if (section === '_config') showConfiguration(exchange, path);
+  else if (section === '_config') sendJson(exchange, 200, descend(configuration(exchange), path));
   else if (section === '_prometheus') {
     sendBytes(exchange, 200, 'text/plain; version=2.0', Buffer.from(prometheus(exchange)));
   } else throw failure('not_found', 'missing');
@@ -33,22 +33,7 @@ function noSuchNode(name: string | undefined): TercetError {
   return failure('not_found', `no such node: ${name ?? ''}`);
 }
 
-interface Tree {
-  readonly [name: string]: Tree | object | string;
-}
-
-function descend(tree: Tree, path: readonly string[]): unknown {
-  let place: unknown = tree;
-  for (const name of path) {
-    if (typeof place !== 'object' || place === null || !Object.hasOwn(place, name)) {
-      throw failure('not_found', 'unknown_config_value');
-    }
-    place = (place as Tree)[name];
-  }
-  return place;
-}
-
-function statistics(exchange: Exchange): Tree {
+function statistics(exchange: Exchange): object {
   const { counters } = exchange.shared;
   const counter = (value: number, desc: string): object => ({ value, type: 'counter', desc });
   const methods = [...counters.methods].map(([name, value]) => [

@@ -134,7 +134,7 @@ async function prepare(
     const groups = groupsOf(index, wanted, reduce);
     const first = await groups.next();
     return {
-      write: (answer) => writeGroups(answer, { first, groups, sequence }),
+      write: (answer) => writeGroups(answer, { first, rest: groups }, sequence),
       leave: () => groups.return(undefined),
     };
   }
@@ -147,7 +147,7 @@ async function prepare(
   return {
     write: async (answer) => {
       answer.text(`{"total_rows":${index.rowCount}${sequence},"offset":${offset},"rows":[\n`);
-      await writeRows({ exchange, database, answer }, { first, pages }, wanted);
+      await writeRows({ exchange, database, answer }, { first, rest: pages }, wanted);
       answer.text('\n]}');
     },
     leave: () => pages.return(undefined),
@@ -182,18 +182,23 @@ async function* pagesOf(
   }
 }
 
+/** Items of which the first is read already. */
+interface Begun<Item> {
+  readonly first: IteratorResult<Item, unknown>;
+  readonly rest: AsyncIterator<Item, unknown>;
+}
+
 interface Writing {
   readonly exchange: Exchange;
   readonly database: Database;
   readonly answer: StreamedAnswer;
 }
 
-interface Pages {
-  readonly first: IteratorResult<readonly string[], unknown>;
-  readonly pages: AsyncIterator<readonly string[], unknown>;
-}
-
-async function writeRows(writing: Writing, { first, pages }: Pages, wanted: ViewQuery): Promise<void> {
+async function writeRows(
+  writing: Writing,
+  { first, rest: pages }: Begun<readonly string[]>,
+  wanted: ViewQuery,
+): Promise<void> {
   const { answer } = writing;
   let rows = 0;
   for (let page = first; page.done !== true; page = await pages.next()) {
@@ -280,15 +285,8 @@ function groupText(group: ReducedGroup): string {
 
 async function writeGroups(
   answer: StreamedAnswer,
-  {
-    first,
-    groups,
-    sequence,
-  }: {
-    readonly first: IteratorResult<ReducedGroup, unknown>;
-    readonly groups: AsyncIterator<ReducedGroup, unknown>;
-    readonly sequence: string;
-  },
+  { first, rest: groups }: Begun<ReducedGroup>,
+  sequence: string,
 ): Promise<void> {
   answer.text(`{${sequence === '' ? '' : `${sequence.slice(1)},`}"rows":[\n`);
   let separator = '';

@@ -8,11 +8,7 @@ import type { Exchange } from './exchange.ts';
 const anything = '*/*';
 
 export function acceptsType(exchange: Exchange, type: string): boolean {
-  return isAccepted(exchange.header('accept'), type);
-}
-
-function isAccepted(header: string | undefined, type: string): boolean {
-  const ranges = (header ?? anything).split(',').map(parseRange);
+  const ranges = (exchange.header('accept') ?? anything).split(',').map(parseRange);
   const names = [type, `${type.slice(0, type.indexOf('/'))}/*`];
   if (ranges.some((range) => range.quality === 0 && names.includes(range.name))) return false;
   return ranges.some(({ name, quality }) => quality > 0 && (name === anything || names.includes(name)));

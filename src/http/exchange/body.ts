@@ -253,7 +253,7 @@ export function streamSentBody(
 ): AsyncIterable<Uint8Array> {
   const bound = boundOf(exchange, bytesMax, tooLong);
   startReading(exchange, bound);
-  return exchange.heldBody === undefined ? arriving(exchange, bound) : arrived(exchange.heldBody);
+  return exchange.heldBody === undefined ? arriving(exchange, bound) : inOnePiece(exchange.heldBody);
 }
 
 /** Cuts the connection soon if an unread body goes on arriving. */
@@ -443,7 +443,7 @@ export class Pieces {
   }
 }
 
-async function* arrived(bytes: Buffer): AsyncGenerator<Uint8Array> {
+export async function* inOnePiece(bytes: Buffer): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 

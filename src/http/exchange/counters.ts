@@ -28,13 +28,9 @@ export function createCounters(): Counters {
     methods: new Map(),
     statuses: new Map(),
     refusals: new Map(),
-    durationCounts: durationCounts(),
+    durationCounts: [...durationBounds.map(() => 0), 0],
     durationSum: 0,
   };
-}
-
-function durationCounts(): number[] {
-  return [...durationBounds.map(() => 0), 0];
 }
 
 export function countDuration(counters: Counters, seconds: number): void {

@@ -22,30 +22,6 @@ const heartbeatMsMin = 10;
 
 export type FeedKind = 'normal' | 'longpoll' | 'continuous' | 'eventsource';
 
-export interface Feed {
-  readonly kind: FeedKind;
-  readonly since: string;
-  readonly answer: StreamedAnswer;
-  /** Aborts when the client has gone. */
-  readonly signal: AbortSignal;
-  /**
-   * Aborts when the client has gone, or when the time to wait for news is over: the feed then ends with the rows that it has.
-   */
-  readonly patience: AbortSignal;
-  /** Sends the head. Before this call the request can still fail with its own status. */
-  open(): void;
-  /** Adds a row that is complete JSON. */
-  row(sequence: string | null, row: string): void;
-  /** Begins a row in pieces: call `openRow`, write to `answer`, call `closeRow`. */
-  openRow(): void;
-  closeRow(sequence: string | null): void;
-  /** Sends the rows so far without waiting for more, and restarts a live feed's heartbeat. */
-  flush(): Promise<void>;
-  end(lastSequence: string, pending: number): void;
-  /** Stops timers and listeners. Has to be called in every case. */
-  release(): void;
-}
-
 interface Timing {
   readonly heartbeatMs: number | undefined;
   readonly timeoutMs: number | undefined;
@@ -60,7 +36,7 @@ export function startFeed(exchange: Exchange, query: Query = exchange.query): Fe
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
   const answer = startStream(exchange, { contentType, live: kind !== 'normal' });
   if (answer === undefined) return undefined;
-  return new OpenFeed(exchange, { kind, since: since ?? query.get('since') ?? '0', answer, timing });
+  return new Feed(exchange, { kind, since: since ?? query.get('since') ?? '0', answer, timing });
 }
 
 function feedKind(name: string | undefined): FeedKind {
@@ -113,13 +89,17 @@ export function feedPatienceMs(query: Query): number | undefined {
   return timingOf(query).timeoutMs ?? Number.POSITIVE_INFINITY;
 }
 
-class OpenFeed implements Feed {
+export class Feed {
   readonly kind: FeedKind;
   readonly since: string;
   readonly answer: StreamedAnswer;
   readonly #client = new AbortController();
   readonly #time = new AbortController();
+  /** Aborts when the client has gone. */
   readonly signal = this.#client.signal;
+  /**
+   * Aborts when the client has gone, or when the time to wait for news is over: the feed then ends with the rows that it has.
+   */
   readonly patience = this.#time.signal;
   readonly #exchange: Exchange;
   readonly #timing: Timing;
@@ -149,18 +129,21 @@ class OpenFeed implements Feed {
     });
   }
 
+  /** Sends the head. Before this call the request can still fail with its own status. */
   open(): void {
     if (this.kind !== 'normal') this.answer.open();
     if (this.#isEnveloped()) this.answer.text('{"results":[\n');
     this.#startTimers();
   }
 
+  /** Adds a row that is complete JSON. */
   row(sequence: string | null, row: string): void {
     this.openRow();
     this.answer.text(row);
     this.closeRow(sequence);
   }
 
+  /** Begins a row in pieces: call `openRow`, write to `answer`, call `closeRow`. */
   openRow(): void {
     this.answer.isInsideRow = true;
     if (this.kind === 'eventsource') this.answer.text('data: ');
@@ -174,6 +157,7 @@ class OpenFeed implements Feed {
     if (this.kind === 'eventsource') this.answer.text(sequence === null ? '\n\n' : `\nid: ${sequence}\n\n`);
   }
 
+  /** Sends the rows so far without waiting for more, and restarts a live feed's heartbeat. */
   async flush(): Promise<void> {
     if (this.kind === 'normal' && !this.answer.isFull) return;
     await this.answer.flush();
@@ -189,6 +173,7 @@ class OpenFeed implements Feed {
     this.answer.end();
   }
 
+  /** Stops timers and listeners. Has to be called in every case. */
   release(): void {
     this.#stopWatching();
     clearTimeout(this.#heartbeat);

@@ -19,25 +19,17 @@ export const ackNames: readonly string[] = ['ack', 'followers', 'on_timeout', 'a
 
 /** The request's wishes for its own write. Undefined: it has none. @throws TercetError `query_parse_error` */
 export function ackWish(query: Query): AckWish | undefined {
-  if (!ackNames.some((name) => query.has(name))) return undefined;
-  const parameters = queryParameters(query);
-  const { followers, policy } = askedPolicy(parameters);
-  return {
-    policy,
-    followers,
-    onTimeout: oneOf(parameters, 'on_timeout', timeoutActions),
-    timeoutMs: wholeNumber(parameters, 'ack_timeout_ms', { max: timeoutMsMax }),
-  };
+  return ackNames.some((name) => query.has(name)) ? wishIn(queryParameters(query)) : undefined;
 }
 
 /** @throws TercetError as `parameters.complaint` makes it */
 export function ackSettings(parameters: Parameters, base: AckSettings = ackDefault): AckSettings {
-  const { followers, policy } = askedPolicy(parameters);
+  const { followers, onTimeout, policy, timeoutMs } = wishIn(parameters);
   return {
     policy: policy ?? base.policy,
     followers: followers ?? base.followers,
-    onTimeout: oneOf(parameters, 'on_timeout', timeoutActions) ?? base.onTimeout,
-    timeoutMs: wholeNumber(parameters, 'ack_timeout_ms', { max: timeoutMsMax }) ?? base.timeoutMs,
+    onTimeout: onTimeout ?? base.onTimeout,
+    timeoutMs: timeoutMs ?? base.timeoutMs,
   };
 }
 
@@ -52,13 +44,15 @@ export function shownAckSettings(ack: AckSettings): object {
 }
 
 /** Refuses a number of followers that the policy would ignore, because it would look like a promise. */
-function askedPolicy(parameters: Parameters): Pick<AckWish, 'followers' | 'policy'> {
+function wishIn(parameters: Parameters): AckWish {
   const followers = followersOf(parameters);
   const policy = oneOf(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
   if (followers !== undefined && policy !== 'semi-sync') {
     throw parameters.complaint('`followers` goes with `ack=semi-sync`.');
   }
-  return { policy, followers };
+  const onTimeout = oneOf(parameters, 'on_timeout', timeoutActions);
+  const timeoutMs = wholeNumber(parameters, 'ack_timeout_ms', { max: timeoutMsMax });
+  return { policy, followers, onTimeout, timeoutMs };
 }
 
 function followersOf(parameters: Parameters): number | 'majority' | undefined {

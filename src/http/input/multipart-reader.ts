@@ -76,12 +76,7 @@ class DelimitedReader {
   async atPart(): Promise<boolean> {
     while (this.#buffer.length < 2) await this.#more();
     if (this.#buffer[0] === 0x2d && this.#buffer[1] === 0x2d) return false;
-    let end = this.#buffer.indexOf(lineBreak);
-    while (end < 0) {
-      if (this.#buffer.length > partHeadBytesMax) throw malformed();
-      await this.#more();
-      end = this.#buffer.indexOf(lineBreak);
-    }
+    const end = await this.#find(lineBreak);
     if (this.#buffer.subarray(0, end).toString('latin1').trim() !== '') throw malformed();
     // The line break stays in the buffer, so that a part without headers also begins with `\r
     // \r
@@ -92,12 +87,7 @@ class DelimitedReader {
   }
 
   async readPartHead(): Promise<string> {
-    let end = this.#buffer.indexOf(headEnd);
-    while (end < 0) {
-      if (this.#buffer.length > partHeadBytesMax) throw malformed();
-      await this.#more();
-      end = this.#buffer.indexOf(headEnd);
-    }
+    const end = await this.#find(headEnd);
     const head = this.#buffer.subarray(0, end).toString('utf8');
     this.#buffer = this.#buffer.subarray(end + headEnd.length);
     return head;
@@ -125,6 +115,14 @@ class DelimitedReader {
 
   async close(): Promise<void> {
     await this.#source.return?.();
+  }
+
+  async #find(mark: Buffer): Promise<number> {
+    while (!this.#buffer.includes(mark)) {
+      if (this.#buffer.length > partHeadBytesMax) throw malformed();
+      await this.#more();
+    }
+    return this.#buffer.indexOf(mark);
   }
 
   async #more(): Promise<void> {

@@ -57,10 +57,10 @@ export async function* findDocuments(finding: Finding, plan: Plan): AsyncGenerat
 }
 
 /** Yields undefined for a row without a document, so that the caller can let other requests run. */
-function candidates(finding: Finding, plan: Plan): AsyncIterable<FoundDocument | undefined> {
+function candidates(finding: Finding, plan: Plan): AsyncIterable<FoundDocument | undefined> | [] {
   switch (plan.kind) {
     case 'nothing':
-      return none();
+      return [];
     case 'index':
       return throughIndex(finding, plan);
     case 'documents':
@@ -69,8 +69,6 @@ function candidates(finding: Finding, plan: Plan): AsyncIterable<FoundDocument |
       return throughUnion(finding, plan.scans);
   }
 }
-
-async function* none(): AsyncGenerator<FoundDocument | undefined> {}
 
 // --- by id
 

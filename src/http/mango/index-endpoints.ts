@@ -126,12 +126,13 @@ export async function deleteIndex(exchange: Exchange, database: Database): Promi
   const indexes = await indexesWith(database, id);
   if (!indexes.some((index) => index.design === id && index.name === name))
     throw failure('not_found', 'missing');
-  await changeViews(exchange, database, id, (views) => without(views, name));
+  await changeViews(exchange, database, id, (views) => without(views, [name]));
   sendJson(exchange, 200, { ok: true });
 }
 
-function without(views: JsonObject, name: string): JsonObject {
-  return Object.fromEntries(Object.entries(views).filter(([other]) => other !== name));
+function without(views: JsonObject, names: readonly string[]): JsonObject {
+  const gone = new Set(names);
+  return Object.fromEntries(Object.entries(views).filter(([name]) => !gone.has(name)));
 }
 
 /** Deletes several design documents. Each is deleted or refused by itself. */
@@ -148,10 +149,8 @@ async function deleteDesigns(exchange: Exchange, database: Database): Promise<vo
     try {
       const indexes = (await indexesWith(database, id)).filter(({ design }) => design === id);
       if (indexes.length === 0) throw failure('not_found', 'missing');
-      const names = new Set(indexes.map(({ name }) => name));
-      await changeViews(exchange, database, id, (views) =>
-        Object.fromEntries(Object.entries(views).filter(([name]) => !names.has(name))),
-      );
+      const names = indexes.map(({ name }) => name);
+      await changeViews(exchange, database, id, (views) => without(views, names));
       success.push({ id, ok: true });
     } catch (error) {
       if (!(error instanceof TercetError) || error.writeOutcome === 'unknown') throw error;
@@ -207,7 +206,7 @@ async function changeOnce(
     throw failure('invalid_ddoc_lang', `Existing design doc has an invalid language: ${shown(language)}`);
   }
   const views = change(asObject(member(before, 'views') ?? {}));
-  const others = without(before, 'views');
+  const others = without(before, ['views']);
   const after = Object.keys(views).length > 0 ? { ...others, views } : others;
   const isEmpty = Object.keys(after).length === 1;
   const revision = document && { _rev: document.revision };

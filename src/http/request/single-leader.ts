@@ -143,7 +143,7 @@ function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => 
   }
   switch (level) {
     case 'linearizable':
-      return (cluster) => linearizable(exchange, cluster);
+      return (cluster) => linearizable(exchange, cluster, 'It cannot be told whether this node is current.');
     case 'session':
       return () => Promise.resolve('session');
     case 'bounded':
@@ -158,10 +158,8 @@ function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => 
   }
 }
 
-async function linearizable(exchange: Exchange, cluster: LeaderServices): Promise<string> {
-  const { by } = await readBarrier(exchange, cluster).catch(
-    refused(exchange, cluster, 'It cannot be told whether this node is current.'),
-  );
+async function linearizable(exchange: Exchange, cluster: LeaderServices, reason: string): Promise<string> {
+  const { by } = await readBarrier(exchange, cluster).catch(refused(exchange, cluster, reason));
   return `linearizable;by=${by}`;
 }
 
@@ -172,10 +170,7 @@ async function bounded(exchange: Exchange, cluster: LeaderServices, stalenessMsM
     return `bounded${shownStaleness(stalenessMs)}`;
   }
   const age = stalenessMs === undefined ? 'of unknown age' : `${Math.ceil(stalenessMs)} ms old`;
-  const { by } = await readBarrier(exchange, cluster).catch(
-    refused(exchange, cluster, `The data on this node is ${age}.`),
-  );
-  return `linearizable;by=${by}`;
+  return linearizable(exchange, cluster, `The data on this node is ${age}.`);
 }
 
 function shownStaleness(stalenessMs: number | undefined): string {

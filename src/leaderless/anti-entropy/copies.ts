@@ -4,7 +4,7 @@ import type { ReplicatedRevision } from '../../database/model.ts';
 import type { Copies } from '../../database/repair/mending.ts';
 import type { Joining } from '../messages/joining.ts';
 import type { ReplicaCaller } from '../messages/replica-caller.ts';
-import type { ToldDocument } from '../messages/revision-codec.ts';
+import type { HeldDocument, ToldDocument } from '../messages/revision-codec.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 
 export interface CopiesContext {
@@ -20,13 +20,12 @@ export async function copiesFromOwners(
   ids: readonly string[],
 ): Promise<Copies> {
   const revisions = new Map<string, readonly ReplicatedRevision[]>();
-  const graves = new Map<string, ToldGraveOf>();
+  const graves = new Map<string, HeldDocument['grave']>();
   const silent: string[] = [];
   for (const node of set.owners.filter((owner) => owner !== context.self)) {
     const told = await documentsAt(context, node, set, ids);
     if (told === undefined) silent.push(node);
     for (const [at, each] of (told ?? []).entries()) {
-      if (typeof each === 'string') continue;
       const id = ids[at]!;
       await context.joining.fetchContents(node, set, each.revisions);
       const known = revisions.get(id) ?? [];
@@ -39,16 +38,14 @@ export async function copiesFromOwners(
   return { revisions, silent, forgotten };
 }
 
-type ToldGraveOf = Exclude<ToldDocument, string>['grave'];
-
 /** Undefined: the node does not answer, or does not send everything. */
 async function documentsAt(
   { caller }: CopiesContext,
   node: string,
   { identity }: ReplicaSet,
   ids: readonly string[],
-): Promise<readonly ToldDocument[] | undefined> {
-  const told: ToldDocument[] = [];
+): Promise<readonly HeldDocument[] | undefined> {
+  const told: HeldDocument[] = [];
   // The documents are asked for one by one: an answer with several large ones would leave some out.
   for (const id of ids) {
     const answer = await new Promise<ToldDocument | undefined>((resolve) => {

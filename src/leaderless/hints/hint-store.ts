@@ -42,19 +42,11 @@ export interface StoredHint extends Hint {
   readonly storedAtMs: number;
 }
 
-/** Why a hint left the store. */
+/** Why a hint left the store. `handed_on`: moved to the node that took the owner's place. */
 export type HintEnd = 'delivered' | 'expired' | 'discarded' | 'handed_on';
 
 /** Counted since the node started. */
-export interface HintCounters {
-  readonly stored: number;
-  readonly refused: number;
-  readonly delivered: number;
-  readonly expired: number;
-  readonly discarded: number;
-  /** Moved to the node that took the owner's place. */
-  readonly handed_on: number;
-}
+export type HintCounters = Readonly<Record<'stored' | 'refused' | HintEnd, number>>;
 
 export interface HintStoreOptions {
   readonly store: Store;
@@ -120,11 +112,11 @@ export class HintStore {
   /**
    * Removes hints that were delivered, have expired or are void. Skips hints that are already gone.
    */
-  remove(hints: readonly StoredHint[], why: HintEnd): Promise<void> {
-    return this.#remove(
-      hints.map(({ owner, number }) => hintKey(owner, number)),
-      why,
-    );
+  async remove(hints: readonly StoredHint[], why: HintEnd): Promise<void> {
+    const keys = hints.map(({ owner, number }) => hintKey(owner, number));
+    for (let at = 0; at < keys.length; at += REMOVED_PER_BATCH) {
+      await this.#removeBatch(keys.slice(at, at + REMOVED_PER_BATCH), why);
+    }
   }
 
   /** Why a hint must be dropped without a delivery. Undefined: it is still valid. */
@@ -170,12 +162,6 @@ export class HintStore {
       const looked = young < 0 ? hints : hints.slice(0, young);
       await this.removeEnded(looked, windows);
       if (young >= 0) return;
-    }
-  }
-
-  async #remove(keys: readonly Uint8Array[], why: HintEnd): Promise<void> {
-    for (let at = 0; at < keys.length; at += REMOVED_PER_BATCH) {
-      await this.#removeBatch(keys.slice(at, at + REMOVED_PER_BATCH), why);
     }
   }
 

@@ -12,6 +12,7 @@ import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { within } from '../../runtime/within.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
 import { graveOf, tombstonesGraph } from '../core/graves.ts';
 import { idDigestOf } from '../core/hash-buckets.ts';
@@ -145,11 +146,6 @@ export class Joining {
       });
       await take(node, answers);
     });
-    await new Promise<void>((resolve, reject) => {
-      const cancel = clock.after(catchUpMsMax, resolve);
-      Promise.all(asking)
-        .then(() => resolve(), reject)
-        .finally(cancel);
-    });
+    await within(clock, catchUpMsMax, Promise.all(asking));
   }
 }

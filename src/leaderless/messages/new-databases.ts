@@ -5,6 +5,7 @@
 
 import { TercetError } from '../../errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { within } from '../../runtime/within.ts';
 import type { ClusterServices } from '../../services/services.ts';
 
 /** Questions about other databases may share the frame, and have to wait, too. */
@@ -17,10 +18,7 @@ export async function hearOfNewDatabases(
 ): Promise<void> {
   try {
     if ((await cluster.leader(0)).kind === 'none') return;
-    await new Promise<unknown>((resolve, reject) => {
-      const cancel = clock.after(waitMsMax, () => resolve(undefined));
-      cluster.readBarrier().then(resolve, reject).finally(cancel);
-    });
+    await within(clock, waitMsMax, cluster.readBarrier());
   } catch (error) {
     // Leaderless databases work without a leader. The asker then hears that the database is not here.
     if (!(error instanceof TercetError)) throw error;
