@@ -96,11 +96,11 @@ export class Feed {
   readonly #client = new AbortController();
   readonly #time = new AbortController();
   /** Aborts when the client has gone. */
-  readonly signal = this.#client.signal;
+  readonly signal: AbortSignal = this.#client.signal;
   /**
    * Aborts when the client has gone, or when the time to wait for news is over: the feed then ends with the rows that it has.
    */
-  readonly patience = this.#time.signal;
+  readonly patience: AbortSignal = this.#time.signal;
   readonly #exchange: Exchange;
   readonly #timing: Timing;
   readonly #stopWatching: () => void;
