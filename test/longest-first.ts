@@ -6,7 +6,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  */
 const longest = [
   'test/end-to-end/dev.test.ts',
-  'test/scenarios/simulation.test.ts',
+  'test/scenarios/simulation',
   'test/package.test.ts',
   'test/client/suite.test.ts',
   'test/client/browser.test.ts',

@@ -26,13 +26,20 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/end-to-end/': 'rest',
   'test/package.': 'rest',
   // Nodes in one process that wait for real time-outs, or have many users and large requests.
+  'test/client/suite.': 'rest',
   'test/conformance/divergence.': 'rest',
   'test/conformance/http-large-requests.': 'rest',
   'test/conformance/lost-members.': 'rest',
+  'test/conformance/many-databases.': 'rest',
   'test/conformance/open-rights.': 'rest',
   'test/conformance/partial-nodes.': 'rest',
   'test/conformance/per-user.': 'rest',
   'test/conformance/single-leader-page.': 'rest',
+  'test/conformance/peer-links.': 'rest',
+  'test/device/sync.': 'rest',
+  // Long seeded runs. Shorter ones of the same parts are daily.
+  'test/scenarios/indexes.': 'rest',
+  'test/scenarios/simulation-regressions.': 'rest',
   // Real clients.
   'test/end-to-end/nano.': 'daily',
   'test/end-to-end/pouchdb.': 'daily',
