@@ -86,7 +86,8 @@ export interface RevisionContent {
   /** Name and digest of each attachment, in any order. */
   readonly attachmentDigests: readonly (readonly [name: string, digest: string])[];
   /**
-   * Distinguishes this edit from an equal one by another client; see database/writing/edited-revision.ts. It has no line breaks.
+   * Distinguishes this revision from an equal one that stands for other writes: those of another client, or of other sides of a
+   * conflict. It has no line breaks.
    */
   readonly idempotencyKey?: string | undefined;
 }

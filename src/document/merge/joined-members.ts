@@ -20,6 +20,7 @@ import {
   memberOf,
   namesIn,
   noMarks,
+  partsOf,
   valueIn,
   withMembers,
 } from './marks.ts';
@@ -97,13 +98,20 @@ export function ownWrites(side: Member, others: readonly unknown[]): Marks | und
   return members.length > 0 ? { ...noMarks, members: Object.fromEntries(members) } : undefined;
 }
 
-/** Whether `member` has seen every write that `other` shows. */
-export function hasSeenAll(member: Member, other: Joined): boolean {
-  const seen = { ...member, ...other };
-  return (
-    other.marks.heads.every(knowledgeOf({ marks: member.marks, members: [member] })) &&
-    [...namesIn([other])].every((name) => hasSeenAll(memberOf(member, name), memberOf(seen, name)))
-  );
+/**
+ * The writes that `other` shows and none of `members` has seen. Undefined when there are none. They come without their runs, in which
+ * replicas may differ.
+ */
+export function unseenWrites(members: readonly Member[], other: Joined): Marks | undefined {
+  const knowers = members.map((member) => knowledgeOf({ marks: member.marks, members: [member] }));
+  const unseen = other.marks.heads.filter((head) => !knowers.some((knows) => knows(head)));
+  const inner = [...namesIn([other])].flatMap((name) => {
+    const versions = members.map((member) => memberOf(member, name));
+    const marks = unseenWrites(versions, memberOf({ ...members[0]!, ...other }, name));
+    return marks ? [[name, marks]] : [];
+  });
+  if (unseen.length + inner.length === 0) return undefined;
+  return { ...noMarks, heads: unseen.map((head) => partsOf(head)[0]), members: Object.fromEntries(inner) };
 }
 
 export interface JoinedSide extends Joined {

@@ -8,7 +8,7 @@
  *
  * A write inside an object is a write of that object, too. So it meets a removal of the whole object.
  *
- * Marks travel beside a revision and are not part of its id. edit-marks.ts makes them, traced-marks.ts finds those of revisions
+ * Marks travel beside a revision, and not in its body. edit-marks.ts makes them, traced-marks.ts finds those of revisions
  * that came without any, and joined-members.ts compares them.
  */
 

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { generationOf, type Revision } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import { Replica } from './test-replicas.ts';
 
@@ -11,9 +12,11 @@ const endOnFailure = true;
 
 /** The model: a replica is the set of writes that it has heard of. A write names those of its member that its author had seen. */
 interface Write {
+  /** The same edit of the same revision is one write, wherever it is made. */
+  readonly revision: Revision;
   readonly path: string;
   readonly value: string;
-  readonly seen: ReadonlySet<Write>;
+  readonly seen: ReadonlySet<Revision>;
 }
 type Writes = ReadonlySet<Write>;
 
@@ -28,7 +31,7 @@ const isInside = (path: string, object: string) => path.startsWith(`${object}.`)
 
 function liveWrites(known: Writes, path: string): Write[] {
   const all = [...known].filter((write) => write.path === path);
-  return all.filter((write) => !all.some(({ seen }) => seen.has(write)));
+  return all.filter((write) => !all.some(({ seen }) => seen.has(write.revision)));
 }
 
 /** The law. */
@@ -38,7 +41,12 @@ function valuesOf(known: Writes, path: string): string[] {
 }
 
 /** A person sees only one side's value of a contested member, unless he settles the conflict. */
-function writesOf(known: Writes, before: JsonObject, after: JsonObject, settles = false): Write[] {
+function writesOf(
+  known: Writes,
+  before: JsonObject,
+  after: JsonObject,
+  settles = false,
+): Omit<Write, 'revision'>[] {
   const differs = (path: string) =>
     settles
       ? valuesOf(known, path).join() !== nameOf(valueAt(after, path))
@@ -49,7 +57,11 @@ function writesOf(known: Writes, before: JsonObject, after: JsonObject, settles 
       const shown = nameOf(valueAt(before, path));
       const hidden = settles ? [] : liveWrites(known, path).filter(({ value }) => value !== shown);
       const seen = [...known].filter((write) => write.path === path && !hidden.includes(write));
-      return { path, value: nameOf(valueAt(after, path)), seen: new Set(seen) };
+      return {
+        path,
+        value: nameOf(valueAt(after, path)),
+        seen: new Set(seen.map(({ revision }) => revision)),
+      };
     });
 }
 
@@ -63,9 +75,25 @@ function expectLaw({ sides }: Replica, known: Writes): void {
   const needed = judged.reduce((sum, { values }) => sum + values.length - 1, 1);
   // The manual's limit: at most eight sides receive the changes of other members.
   fc.pre(Math.min(needed, sides.length) <= 8);
-  for (const { path, values } of judged)
-    expect([...new Set(sides.map((side) => nameOf(valueAt(side, path))))].sort(), path).toEqual(values);
+  for (const { path, values } of judged) {
+    const shown = [...new Set(sides.map((side) => nameOf(valueAt(side, path))))].sort();
+    const lawful = shown.filter((value) => values.includes(value) || !mayComeBack(known, path, value));
+    expect(lawful, path).toEqual(values);
+    fc.pre(lawful.length === shown.length);
+  }
   if (!isAnyObjectContested(known)) expect(sides.length).toBeLessThanOrEqual(needed);
+}
+
+/** The manual's limit: the very same edit at two replicas is recognised only among the last six replaced writes. */
+function mayComeBack(known: Writes, path: string, value: string): boolean {
+  const all = [...known].filter((write) => write.path === path);
+  const isRepeated = (write: Write) =>
+    all.some((other) => other !== write && other.revision === write.revision);
+  const countSince = ({ revision }: Write) =>
+    new Set(
+      all.map((other) => other.revision).filter((other) => generationOf(other) >= generationOf(revision)),
+    ).size;
+  return all.some((write) => write.value === value && isRepeated(write) && countSince(write) > 7);
 }
 
 function isAnyObjectContested(known: Writes): boolean {
@@ -92,18 +120,16 @@ function edited(known: Writes, before: JsonObject, path: string, value: unknown)
 }
 
 const who = fc.nat(5);
-const change = fc.record({
-  path: fc.constantFrom(...places),
-  value: fc.constantFrom(undefined, 0, 1, 2, [1], null),
-});
-const step = (kind: string, weight: number) => ({
-  weight,
-  arbitrary: fc.record({ kind: fc.constant(kind), at: who, from: who, change }),
-});
+const changes = (paths: readonly string[], values: readonly unknown[]) =>
+  fc.record({ path: fc.constantFrom(...paths), value: fc.constantFrom(...values) });
+const anyChange = changes(places, [undefined, 0, 1, 2, [1], null]);
 const kinds = { edit: 8, copy: 12, cross: 3, compact: 2, restart: 1, settle: 1 };
 
-function stories(more: Record<string, number>) {
-  const steps = Object.entries({ ...kinds, ...more }).map(([kind, weight]) => step(kind, weight));
+function stories(more: Record<string, number>, change = anyChange) {
+  const steps = Object.entries({ ...kinds, ...more }).map(([kind, weight]) => ({
+    weight,
+    arbitrary: fc.record({ kind: fc.constant(kind), at: who, from: who, change }),
+  }));
   return fc.tuple(
     fc.integer({ min: 2, max: 6 }),
     fc.array(fc.oneof(...steps), { maxLength: 60, size: 'max' }),
@@ -114,7 +140,10 @@ type Story = ReturnType<typeof stories> extends fc.Arbitrary<infer Value> ? Valu
 
 function tell([count, steps]: Story, revisionsLimit = 1_000): void {
   const first = { a: 0, b: 0, o: { x: 0, p: { z: 0 } }, _attachments: { photo: '0' } };
-  const born = writesOf(new Set(), {}, first);
+  const born = writesOf(new Set(), {}, first).map((write) => ({
+    ...write,
+    revision: new Replica().put(first),
+  }));
   const nodes = Array.from({ length: count }, () => {
     const replica = Object.assign(new Replica(), { revisionsLimit });
     replica.put(first);
@@ -126,11 +155,8 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
     };
   });
   type Node = (typeof nodes)[number];
-  // The same edit of the same revision is one revision, wherever it is made.
-  const writesByRevision = new Map<string, Write[]>();
-  const note = (known: Set<Write>, revision: string, writes: Write[]) => {
-    if (!writesByRevision.has(revision)) writesByRevision.set(revision, writes);
-    for (const write of writesByRevision.get(revision)!) known.add(write);
+  const note = (known: Set<Write>, revision: Revision, writes: Omit<Write, 'revision'>[]) => {
+    for (const write of writes) known.add({ ...write, revision });
   };
   const edit = ({ known, replica }: Node['pouch'], path: string, value: unknown, side = 0) => {
     const at = side % replica.live.length;
@@ -144,8 +170,6 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
   };
   const settle = ({ known, replica }: Node) => {
     replica.settle();
-    // An edit can be the very revision that a merge makes of its parent. It then counts as one with the write that it repeats.
-    fc.pre(nodes.every((node) => [...node.replica.merges].every((merge) => !writesByRevision.has(merge))));
     expectLaw(replica, known);
   };
   for (const { at, change, from, kind } of steps) {
@@ -192,6 +216,14 @@ it('does so with PouchDB among the writers, also after the revision that it edit
   fc.assert(
     fc.property(stories({ pouch: 4, pouchPulls: 1, compact: 5 }), (story) => tell(story)),
     { numRuns, seed, endOnFailure },
+  );
+}, 600_000);
+
+it('does so where people keep writing the same few values', () => {
+  const crowded = stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2]));
+  fc.assert(
+    fc.property(crowded, (story) => tell(story)),
+    { numRuns: numRuns * 3, seed, endOnFailure },
   );
 }, 600_000);
 

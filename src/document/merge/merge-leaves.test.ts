@@ -67,6 +67,29 @@ describe('a contested member', () => {
     return [a, b];
   }
 
+  const write = (replica: Replica, c: number, members: JsonObject) => {
+    const at = replica.sides.findIndex((side) => side.c === c);
+    replica.put({ ...replica.sides[at], ...members }, [replica.live[at]!]);
+    return replica;
+  };
+
+  it('keeps an edit of one side that equals what a merge gave that side elsewhere', () => {
+    const [a, b] = contested();
+    for (const d of [1, 2]) write(a, 1, { d }).settle();
+    cross(a, write(b, 2, { d: 1 }).settle());
+    expect(new Set(a.sides.map(({ d }) => d))).toEqual(new Set([1, 2]));
+  });
+
+  it('gives merges of the same parents different ids if they take different writes from another side', () => {
+    const [a, b] = contested();
+    b.pull(write(a, 2, { x: 1 }).pull(write(b, 2, { y: 1 })));
+    a.merges.clear();
+    write(a, 1, { d: 1 }).settle();
+    write(write(b, 1, { d: 0 }), 1, { d: 1 }).settle();
+    expect(new Set(a.sides)).toEqual(new Set(b.sides));
+    expect([...a.merges].filter((merge) => b.merges.has(merge))).toEqual([]);
+  });
+
   it('hides no other change', () => {
     const [a, b] = contested();
     expect(a.sides).toHaveLength(2);

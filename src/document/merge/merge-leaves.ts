@@ -12,6 +12,7 @@
  * 2. A side goes on with its own contested values, and the winner's side goes on winning.
  * 3. An edit that a deletion had not seen keeps the document alive.
  * 4. The deletion of a side settles its contested values, also where that side has taken further changes meanwhile.
+ * 5. Revisions with the same id show the same writes. A replica never fetches a revision that it has, so it would miss any others.
  */
 
 import { generationMax, generationOf } from '../graph/revision.ts';
@@ -20,7 +21,7 @@ import { compareLeaves } from '../graph/winner.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { compareStamps } from '../stamp.ts';
-import { hasSeenAll, joinDocuments } from './joined-members.ts';
+import { joinDocuments, unseenWrites } from './joined-members.ts';
 import { bodyIn, type DocumentMarks, documentOf, type Marks, noMarks, writeMarks } from './marks.ts';
 import { type MergeRevision, merged, type ResolvableLeaf, type Rule, type Settlement } from './resolve.ts';
 import { planTexts } from './text-members.ts';
@@ -55,8 +56,8 @@ export function planMerge(merging: Merging): () => Settlement {
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeaves);
   const deletion = deletionOfAll(live, merging);
   if (deletion || live.length < 2) return () => deletion ?? { kind: 'settled' };
-  // The winner may need two more generations. Only a malicious replicator can make a revision that has none left.
-  if (generationOf(live[0]!.revision) > generationMax - 2) return () => ({ kind: 'kept' });
+  // The winner may need three more generations. Only a malicious replicator can make a revision that has none left.
+  if (generationOf(live[0]!.revision) > generationMax - 3) return () => ({ kind: 'kept' });
   const bodies = typeof rule === 'string' ? [] : live.map(bodyIn);
   const text = typeof rule === 'string' || !bodies.every(rule.hasTextOrNone) ? undefined : rule;
   const sides = markedSides(live, history, text?.withoutText ?? ((value) => value));
@@ -81,7 +82,7 @@ function deletionOfAll(
     const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
       // Marks tell nothing of a document without members, which may have been made again.
       const side = body.length > 2 || attachments.length > 0 ? traced(history, revision) : undefined;
-      return side && side.marks.origin === deletion.marks.origin && hasSeenAll(deletion, side);
+      return side && side.marks.origin === deletion.marks.origin && !unseenWrites([deletion], side);
     };
     if (!live.every(isSeen)) continue;
     const made = revisionOf([leaf, ...live], { ...leaf, marks: writeMarks(deletion.marks) }, history);
@@ -127,6 +128,8 @@ interface Goal {
   readonly leaf: ResolvableLeaf;
   readonly spent: readonly ResolvableLeaf[];
   readonly next: Next;
+  /** The writes that it takes from leaves which do not become its parents. */
+  readonly borrowed: Marks | undefined;
   readonly isBehind: boolean;
   /** Sides that get marks of a new origin get them together, or the next merge could not compare them. */
   readonly hasNewMarks: boolean;
@@ -167,10 +170,11 @@ function goalsOf(
     const marks = areMarksWhole ? writeMarks({ ...result.marks, origin: side.marks.origin }) : undefined;
     const stamp = joined.length > 1 ? leaf.stamp : latestStamp(sides);
     const next = { deleted: false, body, attachments, marks, stamp };
-    const lacksMarks = () => areMarksWanted && marks !== undefined && !hasSeenAll(side, result);
+    const lacksMarks = () => areMarksWanted && marks !== undefined && !!unseenWrites([side], result);
     const isBehind = isUpdated && (!saysTheSame(leaf, next) || lacksMarks());
     const hasNewMarks = isUpdated && (stored === undefined || stored.origin !== side.marks.origin);
-    return { leaf, next, isBehind, hasNewMarks, spent: others.map((other) => other.leaf) };
+    const borrowed = marks && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
+    return { leaf, next, borrowed, isBehind, hasNewMarks, spent: others.map((other) => other.leaf) };
   });
 }
 
@@ -185,17 +189,29 @@ function settlementOf(
     return going.size > 0
       ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) }
       : { kind: 'kept' };
-  const made = goals.map(({ hasNewMarks, isBehind, leaf, next, spent }) =>
-    isBehind || hasNewMarks || spent.length > 0 ? revisionOf([leaf, ...spent], next, history) : undefined,
-  );
-  const revisions = made.filter((each) => each !== undefined);
+  const made = goals.map((goal) => stepsTo(goal, history));
+  const revisions = made.flat();
   // Invariant 2: the winner's side gets further revisions until it is ahead again.
-  for (let winner = made[0] ?? goals[0]!.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
+  for (let winner = made[0]!.at(-1) ?? goals[0]!.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
     revisions.push(revisionOf([winner], goals[0]!.next, history)!);
   }
   for (const { spent } of goals) for (const leaf of spent) going.delete(leaf);
   const [revision, ...further] = [...revisions, ...[...going].map((leaf) => endOf(leaf, history))];
   return revision ? { kind: 'merged', revision, further } : { kind: 'kept' };
+}
+
+/**
+ * Invariant 5: borrowed writes go into the id. That takes a step of its own before a merge, because nodes check the parents of a
+ * device's merge by deriving its id from its content alone.
+ */
+function stepsTo(
+  { borrowed, hasNewMarks, isBehind, leaf, next, spent }: Goal,
+  history: History,
+): MergeRevision[] {
+  if (!isBehind && !hasNewMarks && spent.length === 0) return [];
+  if (!borrowed) return [revisionOf([leaf, ...spent], next, history)!];
+  const step = revisionOf([leaf], next, history, jsonOf(borrowed))!;
+  return spent.length > 0 ? [step, revisionOf([step, ...spent], next, history)!] : [step];
 }
 
 function endOf({ revision: parent }: ResolvableLeaf, { digest }: History): MergeRevision {
@@ -211,8 +227,9 @@ function revisionOf(
   parents: readonly ResolvableLeaf[],
   next: Next,
   { digest }: History,
+  idempotencyKey?: string,
 ): MergeRevision | undefined {
-  const made = merged(parents, next, next.stamp, digest);
+  const made = merged(parents, next, next.stamp, digest, idempotencyKey);
   return made.kind === 'merged' ? { ...made.revision, marks: next.marks } : undefined;
 }
 

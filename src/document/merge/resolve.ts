@@ -61,6 +61,7 @@ export function merged(
   { deleted, body, attachments: stubs }: Pick<ResolvableLeaf, 'deleted' | 'body' | 'attachments'>,
   stamp: Stamp | undefined,
   digest: Digest,
+  idempotencyKey?: string,
 ): Resolution {
   // The tree parent must be one generation before its child, so that paths are consistent. A tombstone may be the tree parent.
   const ordered = settled.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
@@ -77,6 +78,6 @@ export function merged(
       : { ...stub, revpos: stub.revpos && revpos };
   });
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
-  const revision = deriveRevision({ parents, deleted, body, attachmentDigests }, digest);
+  const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'merged', revision: { revision, parents, deleted, body, attachments, stamp } };
 }
