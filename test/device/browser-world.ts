@@ -17,6 +17,14 @@ const program = `
   for (const kind of ['error', 'unhandledrejection'])
     addEventListener(kind, (event) => fetch('/error', { method: 'POST', body: String(event.message ?? event.reason) }));
   if (plain) delete Navigator.prototype.locks, delete Crypto.prototype.subtle;
+  window.openTransactions = 0;
+  const { transaction } = IDBDatabase.prototype;
+  IDBDatabase.prototype.transaction = function (...given) {
+    const begun = transaction.apply(this, given);
+    openTransactions += 1;
+    for (const end of ['abort', 'complete']) begun.addEventListener(end, () => (openTransactions -= 1));
+    return begun;
+  };
   window.device = openDevice(node, { name });
   window.otherNotes = () => openDevice(node, { name: 'other' }).database(name);
   window.notes = device.database(own ?? name);

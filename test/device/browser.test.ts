@@ -33,7 +33,11 @@ async function hang(tab: Tab): Promise<() => Promise<unknown>> {
   const session = await page.context().newCDPSession(page);
   await session.send('Debugger.enable');
   const paused = new Promise((resolve) => session.once('Debugger.paused', resolve));
-  await tab.evaluate('notes.synced().then(() => setTimeout(() => { debugger; }))');
+  // A tab that hangs inside a transaction holds the storage of all tabs, which has a test of its own.
+  await tab.evaluate(`notes.synced().then(() => setTimeout(function pause() {
+    if (openTransactions > 0) setTimeout(pause);
+    else debugger;
+  }))`);
   await paused;
   return () => session.detach();
 }
