@@ -17,6 +17,7 @@ import {
 } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import { OptionsError } from '../config.ts';
+import { keepAliveMs } from '../http/server/plain-response.ts';
 import { type AppsOptions, appsIn, networkAddresses, pathOf, sendAppFile } from './dev-apps.ts';
 
 interface Sharing extends AppsOptions {
@@ -44,7 +45,10 @@ export function checkSharing({ address, directory }: Pick<Sharing, 'address' | '
 /** @returns the invitation. The apps are served until the process ends. */
 export async function shareApps(sharing: Sharing): Promise<string> {
   const { address, port, key } = sharing;
-  const server = createServer((request, response) => answer(request, response, sharing));
+  // The nodes' `Keep-Alive` header is passed on, so idle connections have to last as long as it says.
+  const server = createServer({ keepAliveTimeout: keepAliveMs }, (request, response) =>
+    answer(request, response, sharing),
+  );
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy()).unshift(head);
     const onward = toNode(request, sharing);
