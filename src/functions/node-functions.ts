@@ -19,7 +19,7 @@ import { renderDocument } from '../document/document.ts';
 import { assert, failure, type TercetError } from '../errors.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { Moment } from '../runtime/moment.ts';
-import { ThreadEnded } from '../runtime/thread.ts';
+import { isToBlame, ThreadEnded } from '../runtime/thread.ts';
 import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type { DesignFunctions, FilterWish } from '../services/functions.ts';
 import { functionName } from './function-names.ts';
@@ -230,8 +230,7 @@ export class NodeFunctions implements DesignFunctions {
       if (answer.tookMs > slowMs) this.#noteSlow(designs);
       return answer;
     } catch (cause) {
-      if (cause instanceof ThreadEnded && (cause.isTooSlow || cause.cause !== undefined))
-        this.#noteSlow(designs);
+      if (isToBlame(cause)) this.#noteSlow(designs);
       throw cause;
     }
   }

@@ -22,7 +22,7 @@ import { documentParts } from '../document/document.ts';
 import { failure, isErrorCode } from '../errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { Thread, ThreadEnded } from '../runtime/thread.ts';
+import { isToBlame, Thread, ThreadEnded } from '../runtime/thread.ts';
 import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type {
   IndexDefinition,
@@ -515,11 +515,6 @@ export class NodeIndexes implements Indexes {
       throw error instanceof ThreadEnded ? error : toldFailure(error);
     }
   }
-}
-
-/** Whether the thread ended because of this question: a function took too long, or all memory. */
-function isToBlame(error: unknown): error is ThreadEnded {
-  return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
 }
 
 function tooSlowReduce(error: unknown): never {

@@ -26,6 +26,11 @@ export class ThreadEnded extends Error {
   }
 }
 
+/** Whether the thread ended because of this question, which took too long or all memory. */
+export function isToBlame(error: unknown): error is ThreadEnded {
+  return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
+}
+
 export interface ThreadOptions {
   /** The URL of the thread's module without its file ending, made from `import.meta.url`. */
   readonly module: URL;

@@ -42,7 +42,10 @@ export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
   return new Promise((goOn) => inNextSlice(tenant, goOn));
 }
 
-/** Whether events have kept the event loop from its next round for several slices, as thousands of requests do that arrive together. */
+/**
+ * Whether events have kept the event loop from its next round for several slices, as thousands of requests do that arrive together.
+ * The first call in a round begins its slice.
+ */
 export function isOverdue(): boolean {
   const now = performance.now();
   return now > endOfSlice(now) + 4 * sliceMs;
