@@ -17,7 +17,6 @@ import {
 } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import { OptionsError } from '../config.ts';
-import { keepAliveMs } from '../http/server/plain-response.ts';
 import { type AppsOptions, appsIn, networkAddresses, pathOf, sendAppFile } from './dev-apps.ts';
 
 interface Sharing extends AppsOptions {
@@ -45,10 +44,7 @@ export function checkSharing({ address, directory }: Pick<Sharing, 'address' | '
 /** @returns the invitation. The apps are served until the process ends. */
 export async function shareApps(sharing: Sharing): Promise<string> {
   const { address, port, key } = sharing;
-  // The nodes' `Keep-Alive` header is passed on, so idle connections have to last as long as it says.
-  const server = createServer({ keepAliveTimeout: keepAliveMs }, (request, response) =>
-    answer(request, response, sharing),
-  );
+  const server = createServer((request, response) => answer(request, response, sharing));
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy()).unshift(head);
     const onward = toNode(request, sharing);
@@ -106,7 +102,9 @@ function passRequest(response: ServerResponse, onward: ClientRequest): void {
   response.on('close', () => response.writableFinished || onward.destroy());
   onward.on('error', () => response.destroy());
   onward.on('response', (reply) => {
-    response.writeHead(reply.statusCode!, reply.headers).flushHeaders();
+    // The node's headers would promise that an idle connection lasts longer than this server keeps it.
+    const { connection: _connection, 'keep-alive': _keepAlive, ...headers } = reply.headers;
+    response.writeHead(reply.statusCode!, headers).flushHeaders();
     reply.on('error', () => response.destroy()).pipe(response);
   });
   response.req.pipe(onward);
