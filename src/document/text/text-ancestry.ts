@@ -60,7 +60,6 @@ export function ancestryOf(
   if (text === undefined) return { bodies };
   const continues = continuerOf(nearest, bodies);
   const sources: Revision[] = [];
-  const mayBeMerged = bodies.some(openState) || hasEndsSince(graph, nearest);
   let isCertain = true;
   for (const side of sides) {
     const untold = new Set([side]);
@@ -80,29 +79,24 @@ export function ancestryOf(
       if (state && continues(state)) continue;
       for (const parent of nodeOf(graph, revision)?.parents ?? []) if (heirs.has(parent)) untold.add(parent);
     }
-    if (hasGap && (mayBeMerged || hasHadState(graph, side, bodyOf))) isCertain = false;
+    if (hasGap && (bodies.some(openState) || mayHaveHadState(graph, side, bodyOf))) isCertain = false;
   }
   return isCertain ? { bodies, text, sources } : { bodies };
 }
 
-/** Whether an ancestor of this side has a state. The common ancestor alone does not tell: its client may have dropped the state. */
-function hasHadState(
+/** Whether an ancestor of this side may have a state. Merges make one, and the end of a side tells of a merge that is not here. */
+function mayHaveHadState(
   graph: RevisionGraph,
   side: Revision,
   bodyOf: (revision: Revision) => JsonObject | undefined,
 ): boolean {
+  if (graph.leaves.some(({ revision }) => hasDerivedForm(revision))) return true;
   const lineage = lineageWithSources(graph, side, undefined);
   return graph.nodes
     .filter(({ revision, stored }) => stored && revision !== side && lineage.has(revision))
     .slice(0, searchedBodiesMax)
     .map(({ revision }) => bodyOf(revision) ?? {})
     .some(openState);
-}
-
-/** Whether a replica has sent the end of a merged side that is newer than these ancestors. */
-function hasEndsSince({ leaves }: RevisionGraph, ancestors: readonly Revision[]): boolean {
-  const since = ancestors.length > 0 ? Math.min(...ancestors.map(generationOf)) : 0;
-  return leaves.some(({ revision }) => hasDerivedForm(revision) && generationOf(revision) > since);
 }
 
 /** Tells whether a state was passed on since these ancestors. A later beginning does not know what was merged before it. */
