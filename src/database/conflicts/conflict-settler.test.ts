@@ -74,6 +74,14 @@ async function roundsUntilQuiet(nodes: readonly Database[], round: Round): Promi
   throw new Error('the nodes go on merging');
 }
 
+it('shows no side that wins without the last write of this node, not even for a moment', async () => {
+  const node = await openNode('n1', 'merge');
+  await node.insert([root]);
+  await node.edit([edit('plan', { a: 1, b: 0, c: 0 }, root.revision)]);
+  await node.insert([arrival('plan', 3, ['y', 'x', ...origin.ids], { a: 0, b: 2, c: 0 })]);
+  expect(shownBy(node)).toMatchObject({ body: { a: 1, b: 2, c: 0 } });
+});
+
 const names = ['n1', 'n2', 'n3'];
 
 describe.each(['last-write-wins', 'merge', 'text'] as const)(

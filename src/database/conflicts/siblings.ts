@@ -1,16 +1,25 @@
 /**
  * Settles siblings in the turn that makes them, by the rule of a leaderless database (document/merge/resolve.ts). Siblings that cost
- * more than a turn can afford are left to sibling-settler.ts.
+ * more than a turn can afford are left to sibling-settler.ts. A leader merges the sides that arrive in the same way.
  */
 
 import { type Digest, generationMax, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { addRevision, isLeaf, nodeOf, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import {
+  addRevision,
+  isInConflict,
+  isLeaf,
+  nodeOf,
+  type RevisionNode,
+} from '../../document/graph/revision-graph.ts';
 import { isNestedDeeper } from '../../document/json/nesting.ts';
 import { resolveByTime } from '../../document/merge/last-write-wins.ts';
 import { planMerge } from '../../document/merge/merge-leaves.ts';
 import type { ResolvableLeaf, Settlement } from '../../document/merge/resolve.ts';
 import { assert } from '../../errors.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import type { EditOutcome } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
+import type { EditSettings } from '../writing/edited-revision.ts';
 import { settle } from '../writing/placing.ts';
 import type { Turn } from '../writing/turn.ts';
 import { costOf, turnCostMax, whileRoom } from '../writing/turn-cost.ts';
@@ -75,6 +84,27 @@ export function settleSiblings(turn: Turn, id: string, settings: SettleSettings)
   else keepResolution(turn, head, resolution, settings);
 }
 
+/**
+ * Merges the sides that a leader has just joined, before anybody can read them. A side that wins unmerged hides the last write of
+ * this node, whose author would then write again without having seen it. conflict-settler.ts does all that is left.
+ */
+export function mergeArrived(turn: Turn, id: string, settings: SettleSettings): void {
+  const head = turn.head(id);
+  if (head === undefined || !isInConflict(head.graph)) return;
+  const resolution = unlessLost(() => resolveInTurn(turn, head, 'merge', settings.digest));
+  if (resolution !== undefined) keepResolution(turn, head, resolution, settings);
+}
+
+/** The documents for {@link mergeArrived}. Texts take too long for that, and no function could judge a merge. */
+export function idsToMerge(
+  turn: Turn,
+  outcomes: readonly EditOutcome[],
+  { mergesText, resolver }: EditSettings,
+): Iterable<string> {
+  if (resolver !== 'merge' || mergesText || turn.leaderless || turn.mayHaveValidation) return [];
+  return new Set(outcomes.flatMap(({ id, kind }) => (kind === 'written' && !turn.isDamaged(id) ? id : [])));
+}
+
 /** The leaves that the rule looks at. */
 export function sidesOf(head: Head, rule: Rule): readonly RevisionNode[] {
   const { leaves } = head.graph;
@@ -113,7 +143,8 @@ function resolveInTurn(turn: Turn, head: Head, rule: Rule, digest: Digest): Sett
     return marks;
   };
   if (cost > costLeft) return undefined;
-  const merge = planMerge({ rule, leaves, neverEnds: true, history: { ...stored, contentOf, marksOf } });
+  const neverEnds = turn.leaderless !== undefined;
+  const merge = planMerge({ rule, leaves, neverEnds, history: { ...stored, contentOf, marksOf } });
   turn.spend(Math.min(cost, costLeft));
   return cost > costLeft ? undefined : merge();
 }

@@ -6,7 +6,7 @@ import { TercetError } from '../../errors.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
-import { togetherWhileRoom } from '../conflicts/siblings.ts';
+import { idsToMerge, mergeArrived, togetherWhileRoom } from '../conflicts/siblings.ts';
 import { applyLocal } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
@@ -43,7 +43,12 @@ export class LocalWrites implements Writes {
   }
 
   insert(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
-    return this.#inParts(revisions, (turn, part) => applyTogether(turn, part, this.#context.settings()));
+    return this.#inParts(revisions, (turn, part) => {
+      const settings = this.#context.settings();
+      const outcomes = applyTogether(turn, part, settings);
+      for (const id of idsToMerge(turn, outcomes, settings)) mergeArrived(turn, id, settings);
+      return outcomes;
+    });
   }
 
   purge(request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {

@@ -295,6 +295,10 @@ export class Turn {
     return passed === this.#context.validation && this.#areFunctionsKnown;
   }
 
+  get mayHaveValidation(): boolean {
+    return this.#context.validation !== undefined || !this.#areFunctionsKnown;
+  }
+
   /** Records that a design document is about to change, so the functions that will decide are not known yet. */
   expectOtherFunctions(): void {
     this.#areFunctionsKnown = false;

@@ -90,6 +90,15 @@ describe('a contested member', () => {
     expect([...a.merges].filter((merge) => b.merges.has(merge))).toEqual([]);
   });
 
+  it('leaves a lone writer the revision that he has written', () => {
+    for (let first = 0; first < 10; first++) {
+      const [a, b] = pair({ first });
+      cross(a.change({ c: 1 }), b.change({ c: 2 }));
+      const written = a.put({ ...a.sides[0], n: 1 });
+      expect(a.settle().live).toEqual([written, expect.any(String)]);
+    }
+  });
+
   it('hides no other change', () => {
     const [a, b] = contested();
     expect(a.sides).toHaveLength(2);

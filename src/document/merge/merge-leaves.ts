@@ -12,10 +12,10 @@
  * 2. A side goes on with its own contested values, and the winner's side goes on winning.
  * 3. An edit that a deletion had not seen keeps the document alive.
  * 4. The deletion of a side settles its contested values, also where that side has taken further changes meanwhile.
- * 5. Revisions with the same id show the same writes. A replica never fetches a revision that it has, so it would miss any others.
+ * 5. Where marks are stored, one id stands for one set of writes. A replica never fetches a revision that it has, so it would miss any others.
  */
 
-import { generationMax, generationOf } from '../graph/revision.ts';
+import { type Digest, generationMax, generationOf } from '../graph/revision.ts';
 import { derivedTombstone } from '../graph/tree-projection.ts';
 import { compareLeaves } from '../graph/winner.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
@@ -29,6 +29,8 @@ import { asOrigin, type History, type Marked, storedMarks, traced, tracedTogethe
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
 const updatedSidesMax = 8;
+/** With this start of its digest, a losing side stays behind the edit that it takes. The edit's author then keeps a current revision. */
+const losingPrefix = '00000001';
 
 export interface Merging {
   readonly rule: Rule;
@@ -158,6 +160,8 @@ function goalsOf(
   // Nor are marks that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
   const isKept = ({ marks, stored }: Side) => stored && (stored === marks || stored.origin !== marks.origin);
   const areMarksWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
+  // Traced marks depend on the history that a replica knows, and the id of a merge must not.
+  const areStored = sides.every(({ marks, stored }) => stored === marks);
   return joined.map((result, rank) => {
     const [side, ...others] = result.places.map((at) => sides[at]!) as [Side, ...Side[]];
     const { leaf, stored } = side;
@@ -173,7 +177,8 @@ function goalsOf(
     const lacksMarks = () => areMarksWanted && marks !== undefined && !!unseenWrites([side], result);
     const isBehind = isUpdated && (!saysTheSame(leaf, next) || lacksMarks());
     const hasNewMarks = isUpdated && (stored === undefined || stored.origin !== side.marks.origin);
-    const borrowed = marks && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
+    const borrowed =
+      marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
     return { leaf, next, borrowed, isBehind, hasNewMarks, spent: others.map((other) => other.leaf) };
   });
 }
@@ -189,7 +194,7 @@ function settlementOf(
     return going.size > 0
       ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) }
       : { kind: 'kept' };
-  const made = goals.map((goal) => stepsTo(goal, history));
+  const made = goals.map((goal, rank) => stepsTo(goal, history, rank > 0));
   const revisions = made.flat();
   // Invariant 2: the winner's side gets further revisions until it is ahead again.
   for (let winner = made[0]!.at(-1) ?? goals[0]!.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
@@ -207,10 +212,14 @@ function settlementOf(
 function stepsTo(
   { borrowed, hasNewMarks, isBehind, leaf, next, spent }: Goal,
   history: History,
+  isLoser: boolean,
 ): MergeRevision[] {
   if (!isBehind && !hasNewMarks && spent.length === 0) return [];
   if (!borrowed) return [revisionOf([leaf, ...spent], next, history)!];
-  const step = revisionOf([leaf], next, history, jsonOf(borrowed))!;
+  const digest: Digest = isLoser
+    ? (...bytes) => losingPrefix + history.digest(...bytes).slice(losingPrefix.length)
+    : history.digest;
+  const step = revisionOf([leaf], next, { digest }, jsonOf(borrowed))!;
   return spent.length > 0 ? [step, revisionOf([step, ...spent], next, history)!] : [step];
 }
 
@@ -226,7 +235,7 @@ function loses(leaf: ResolvableLeaf, others: readonly ResolvableLeaf[]): boolean
 function revisionOf(
   parents: readonly ResolvableLeaf[],
   next: Next,
-  { digest }: History,
+  { digest }: Pick<History, 'digest'>,
   idempotencyKey?: string,
 ): MergeRevision | undefined {
   const made = merged(parents, next, next.stamp, digest, idempotencyKey);

@@ -150,7 +150,7 @@ describe('merge', () => {
     });
     expect(settle('merge', sides, known({}))).toMatchObject({
       revision: { attachments: [other, { name: 'b' }] },
-      further: expect.arrayContaining([expect.objectContaining({ attachments: [one, two] })]),
+      further: [{ attachments: [one, two] }],
     });
     expect(settle('merge', sides)).toEqual({ kind: 'kept' });
   });

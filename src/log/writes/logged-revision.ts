@@ -55,6 +55,15 @@ export function loggedRevision(
   ];
 }
 
+/** The revisions that some work adds to a document, with all their parents. */
+export function loggedWork(turn: Turn, id: string, work: () => void): readonly LoggedRevision[] {
+  const before = new Set(turn.head(id)?.graph.nodes.map(({ revision }) => revision));
+  work();
+  const made = turn.head(id)?.graph.nodes.filter(({ revision }) => !before.has(revision)) ?? [];
+  // Nodes are in falling order. A parent has to be there before its child.
+  return made.toReversed().flatMap(({ revision }) => loggedRevision(turn, id, revision, undefined, true));
+}
+
 /**
  * Tombstones for the other sides of a conflict that the edit settles. CouchDB's clients see the same ones. The log names only one
  * parent of a revision, so the other sides have to be ended explicitly. The log of a region does not need them.

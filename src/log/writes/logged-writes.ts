@@ -13,6 +13,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { idsToMerge, mergeArrived } from '../../database/conflicts/siblings.ts';
 import type { Database } from '../../database/database.ts';
 import { applyLocal } from '../../database/local-documents.ts';
 import type {
@@ -51,7 +52,7 @@ import {
 } from './command-log.ts';
 import { type Checked, GatheredEdits, inEntries, inParts, revisionsOf } from './gathered-edits.ts';
 import { IdLocks } from './id-locks.ts';
-import { loggedEnds, loggedRevision } from './logged-revision.ts';
+import { loggedEnds, loggedRevision, loggedWork } from './logged-revision.ts';
 
 /** A larger body gets an entry of its own: other edits in it would wait until the whole body is on the disks. */
 const GATHERED_BODY_BYTES = 65_536;
@@ -208,7 +209,7 @@ export class LoggedWrites implements Writes {
   }
 
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
-    return this.#writeAll(revisions, options, (turn, arrival) => {
+    const check = (turn: Turn, arrival: ReplicatedRevision): Checked => {
       const { lastSequence } = turn;
       const marksHere = () =>
         arrival.marks === undefined ? undefined : turn.marks(arrival.id, arrival.revision);
@@ -231,7 +232,23 @@ export class LoggedWrites implements Writes {
           loggedRevision(turn, id, revision, path, this.#context.region !== undefined),
         ),
       };
-    });
+    };
+    return this.#writeAll(revisions, options, check, (turn, part) => this.#withMerges(turn, part));
+  }
+
+  /** Puts the merge of each document behind its last arrival, so that one entry has both. */
+  #withMerges(turn: Turn, part: readonly Checked[]): readonly Checked[] {
+    if (this.#context.region === undefined) return part;
+    const settings = this.#settings();
+    const news = part.flatMap(({ logged, outcome }) => (logged.length > 0 ? outcome : []));
+    const ids = new Set(idsToMerge(turn, news, settings));
+    const withMerge = ({ logged, outcome }: Checked) => {
+      const { id } = outcome;
+      const isLast = logged.length > 0 && ids.delete(id);
+      const merges = isLast ? loggedWork(turn, id, () => mergeArrived(turn, id, settings)) : [];
+      return { outcome, logged: [...logged, ...merges] };
+    };
+    return part.toReversed().map(withMerge).reverse();
   }
 
   /** Keeps the invariants of replication/transaction.ts. */
@@ -368,15 +385,7 @@ export class LoggedWrites implements Writes {
 
   rework(id: string, work: (turn: Turn) => void): Promise<void> {
     const log = async (): Promise<Worked<undefined>> => {
-      const revisions = this.#preview((turn) => {
-        const before = new Set(turn.head(id)?.graph.nodes.map(({ revision }) => revision));
-        work(turn);
-        const made = turn.head(id)?.graph.nodes.filter(({ revision }) => !before.has(revision)) ?? [];
-        // Nodes are in falling order. A parent has to be there before its child.
-        return made
-          .toReversed()
-          .flatMap(({ revision }) => loggedRevision(turn, id, revision, undefined, true));
-      });
+      const revisions = this.#preview((turn) => loggedWork(turn, id, () => work(turn)));
       const ack = this.#context.ack();
       const commands = revisions.length === 0 ? [] : [this.#writeCommand(revisions, ack, {})];
       return { result: undefined, logged: await this.#context.log.tryLog(commands, ack, {}) };
@@ -402,6 +411,7 @@ export class LoggedWrites implements Writes {
     writes: readonly Write[],
     options: WriteOptions,
     check: (turn: Turn, write: Write) => Checked,
+    finish?: (turn: Turn, part: readonly Checked[]) => readonly Checked[],
   ): Promise<EditOutcome[]> {
     const outcomes: EditOutcome[] = new Array(writes.length);
     const placed = writes.map((write, place) => ({ write, place }));
@@ -414,7 +424,7 @@ export class LoggedWrites implements Writes {
           return checked;
         });
         onChecked(some.length);
-        return some;
+        return finish?.(turn, some) ?? some;
       });
       isBegun ||= logged.isBegun;
       return { result: undefined, logged };

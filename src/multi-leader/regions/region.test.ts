@@ -151,6 +151,20 @@ test('the members of a region keep the same marks, and forget old branches only 
   expect(await keepsEndAt(100)).toBe(false);
 });
 
+test('a side that arrives in a region is merged in the same entry, so that no member shows it alone', async () => {
+  const { n1, n2 } = await openRegion(createMemoryStore());
+  const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
+  for (const database of [leader, follower])
+    await database.submit((turn) => changeSettingsInTurn(turn, { resolver: 'merge' }, database.inTurn));
+  await leader.insert([arrival('plan', 1, ['root'], {}), arrival('plan', 2, ['a', 'root'], { a: 1 })]);
+  await expect.poll(() => bodyValue(follower, 'plan')).toEqual({ a: 1 });
+  const { lastEntry } = follower;
+  await leader.insert([arrival('plan', 2, ['b', 'root'], { b: 1 })]);
+  for (const database of [leader, follower])
+    await expect.poll(() => bodyValue(database, 'plan')).toEqual({ a: 1, b: 1 });
+  expect([follower.lastEntry, follower.place]).toEqual([lastEntry! + 1, leader.place]);
+});
+
 test('the last node of a region takes writes although the others went to another region', async () => {
   const store = createMemoryStore();
   const { n1, n2 } = await openRegion(store);
