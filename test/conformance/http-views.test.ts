@@ -82,16 +82,16 @@ describe('rows', () => {
   });
 
   test('have what was written right before, unless nobody minds', async () => {
-    const staleRows = async () => {
-      const { rev } = (await app.request('PUT', '/films/new', { year: 2020 })).json;
-      expect((await ask('years', { key: 2020 })).json.rows).toHaveLength(1);
-      await app.request('DELETE', `/films/new?rev=${rev}`);
-      const stale = await app.request('GET', '/films/_design/by/_view/years?key=2020&update=false');
-      expect((await ask('years', { key: 2020 })).json.rows).toHaveLength(0);
-      return stale.json.rows.length;
-    };
-    // The index also follows in the background, which may fall between the deletion and the query.
-    expect([await staleRows(), await staleRows(), await staleRows()]).toContain(1);
+    // A design document with several views goes on updating them after a query, and could overtake the stale one.
+    await app.request('PUT', '/premieres');
+    const views = { years: { map: 'function (doc) { emit(doc.year); }' } };
+    await app.request('PUT', '/premieres/_design/by', { views });
+    const years = '/premieres/_design/by/_view/years?key=2020';
+    const { rev } = (await app.request('PUT', '/premieres/new', { year: 2020 })).json;
+    expect((await app.request('GET', years)).json.rows).toHaveLength(1);
+    await app.request('DELETE', `/premieres/new?rev=${rev}`);
+    expect((await app.request('GET', `${years}&update=false`)).json.rows).toHaveLength(1);
+    expect((await app.request('GET', years)).json.rows).toHaveLength(0);
   });
 
   test('of several queries come in one answer', async () => {
