@@ -60,6 +60,7 @@ export function ancestryOf(
   if (text === undefined) return { bodies };
   const continues = continuerOf(nearest, bodies);
   const sources: Revision[] = [];
+  const sharesState = bodies.some(openState);
   let isCertain = true;
   for (const side of sides) {
     const untold = new Set([side]);
@@ -79,7 +80,7 @@ export function ancestryOf(
       if (state && continues(state)) continue;
       for (const parent of nodeOf(graph, revision)?.parents ?? []) if (heirs.has(parent)) untold.add(parent);
     }
-    if (hasGap && (bodies.some(openState) || mayHaveHadState(graph, side, bodyOf))) isCertain = false;
+    if (hasGap && (sharesState || mayHaveHadState(graph, side, bodyOf))) isCertain = false;
   }
   return isCertain ? { bodies, text, sources } : { bodies };
 }

@@ -57,8 +57,10 @@ export function loggedRevision(
 
 /** The revisions that some work adds to a document, with all their parents. */
 export function loggedWork(turn: Turn, id: string, work: () => void): readonly LoggedRevision[] {
-  const before = new Set(turn.head(id)?.graph.nodes.map(({ revision }) => revision));
+  const graph = turn.head(id)?.graph;
   work();
+  if (turn.head(id)?.graph === graph) return [];
+  const before = new Set(graph?.nodes.map(({ revision }) => revision));
   const made = turn.head(id)?.graph.nodes.filter(({ revision }) => !before.has(revision)) ?? [];
   // Nodes are in falling order. A parent has to be there before its child.
   return made.toReversed().flatMap(({ revision }) => loggedRevision(turn, id, revision, undefined, true));
