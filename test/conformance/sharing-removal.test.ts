@@ -9,7 +9,7 @@ import { Database } from '../../src/database/database.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { casesOfRun } from '../cases.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
-import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
+import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
 /** With four nodes, one has no replica of a leaderless database. Regions change only the way of multi-leader writes. */
 const layouts = [
@@ -86,6 +86,26 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
     JSON.stringify(await world.must('root', `GET /${db}/_all_docs?include_docs=true`, undefined, node));
 
   describe.each(strategies)('in a %s database', (strategy) => {
+    test('a removed person joins by a new invitation, also with a request that was open at the removal', async () => {
+      const anna = world.person();
+      const db = await world.create(anna, strategy);
+      const ben = await world.guest(anna, db, 'write');
+      await world.caughtUp();
+      const joins = await Promise.all(
+        world.nodes.map((node) => upload(ben, node, `POST /${db}/_join`, ['{"secret":', '"again"}'])),
+      );
+      const comeback = await upload(ben, world.nodes[0]!, `PUT /${db}/_people/${encodeURIComponent(ben)}`, [
+        '{"right":',
+        '"write"}',
+      ]);
+      await rightAfter(anna, db, [ben, 'none'], comeback.finish);
+      await expect.poll(() => comeback.seen.status).toBe(403);
+      await world.must(anna, `PUT /${db}/_invitations/${sha256('again')}`, { right: 'read' });
+      for (const { finish } of joins) finish();
+      await expect.poll(() => joins.every(({ seen }) => seen.isClosed)).toBe(true);
+      expect(joins.map(({ seen }) => seen.status)).toEqual(joins.map(() => 200));
+    });
+
     test.each(['none', 'read'])('a writer who gets the right %s adds no word', async (right) => {
       const anna = world.person();
       const db = await world.create(anna, strategy);

@@ -6,17 +6,19 @@ import type { Principal } from '../../services/services.ts';
 import { hasBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Grant, Grants } from '../exchange/grants.ts';
-import { accessOf } from './settling.ts';
+import { accessOf, changesPeople } from './settling.ts';
 
 /** Endpoints of the node whose POST only reads. */
 const readingPosts: ReadonlySet<string> = new Set(['_news', '_db_updates', '_dbs_info']);
 
 /** Watches the rights of a request until it is answered. The router calls this when it has begun the request. */
-export function keepRights(exchange: Exchange, database: string | undefined): void {
+export function keepRights(exchange: Exchange, addressed: string | undefined): void {
   const { principal, request, response, shared } = exchange;
   if (exchange.grant !== undefined || response.writableEnded || response.destroyed) return;
   if (principal.isPeer || principal.by === 'admin-party') return;
   const { grants } = shared;
+  // The leader judges these by the latest `_security`. A loss that this node learns late may be older than the request.
+  const database = changesPeople(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
   const grant: Grant = { principal, database, security: grants.securityOf(database), holder };
   exchange.grant = grant;

@@ -163,6 +163,11 @@ export function changesCatalog({ method, segments }: Exchange): boolean {
   return (loggedSettings.has(second) || ofSharing.has(second)) && (method === 'PUT' || method === 'POST');
 }
 
+/** Whether a request changes the people or the invitations of a database. */
+export function changesPeople(exchange: Exchange): boolean {
+  return ofSharing.has(exchange.segments[1] ?? '') && changesCatalog(exchange);
+}
+
 export function accessOf({ method, segments, takeOver }: Exchange): DatabaseAccess {
   // An editor reads and writes for hours. Its page does that by itself.
   if (takeOver !== undefined) return 'neither';
