@@ -63,13 +63,20 @@ const isCancel = ({ values }: Deed) => 'cancelled' in values;
 const reaches = ({ scope, at }: Deed, place: number) =>
   scope === 'all' || (scope === 'this' ? at === place : at <= place);
 
-/** The values that an occurrence may have. None of them means that nobody has changed it. */
-function allowed(deeds: readonly Deed[], place: number, thing: Thing): readonly string[] {
+/**
+ * The values that an occurrence may have. None of them means that nobody has changed it. One side of a question lacks the contested
+ * change of the other side, and so shows what that change had replaced.
+ */
+function allowed(deeds: readonly Deed[], place: number, thing: Thing, isAsked: boolean): readonly string[] {
   const reaching = deeds.filter((deed) => thing in deed.values && reaches(deed, place));
   const single = reaching.filter(({ scope }) => scope === 'this');
   const counted = single.length > 0 ? single : reaching;
+  const isContested = (deed: Deed) =>
+    isAsked &&
+    counted.some((other) => other.at === deed.at && other.scope === deed.scope && mayClash(deed, other));
+  const certain = counted.filter((deed) => !isContested(deed));
   return counted
-    .filter((deed) => !counted.some(({ known }) => known.has(deed)))
+    .filter((deed) => !certain.some(({ known }) => known.has(deed)))
     .map(({ values }) => values[thing]!);
 }
 
@@ -174,7 +181,7 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
           };
           // "The second Tuesday" and "the first Monday" are not always a day apart.
           for (const thing of things.filter((each) => each !== 'day' || !repeat.includes('2TU'))) {
-            const wanted = allowed(deeds, at, thing);
+            const wanted = allowed(deeds, at, thing, sides.length > 1);
             expect(wanted.length > 0 ? wanted : [original[thing]], `${thing} of ${usualDay}`).toContain(
               values[thing],
             );
@@ -211,6 +218,23 @@ test('changes on three devices end in one series with all of them, or in a quest
   expect(ends.asked).toBeGreaterThan(0);
   expect(ends.joined).toBeGreaterThan(ends.asked);
 }, 300_000);
+
+test('a change that another device has made and replaced at the same occurrence is a question', () => {
+  const title = (device: number, at: number, scope: Scope): Step => ({
+    device,
+    at,
+    scope,
+    thing: 'title',
+    pick: 0,
+  });
+  const steps = [
+    title(1, 1, 'following'),
+    title(1, 5, 'following'),
+    title(0, 5, 'following'),
+    title(0, 0, 'all'),
+  ];
+  expect(play(kinds[0]!, steps)).toBe('asked');
+});
 
 type Act = readonly [day: string, scope: Scope, changes: Changes | 'cancel'];
 const seven = (day: string) => ({ when: `${day}T19:00/${day}T20:00` });
