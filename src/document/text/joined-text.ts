@@ -14,24 +14,23 @@
 import { writeVarUint } from 'lib0/encoding';
 import { applyUpdate, ContentString, createID, type Doc, Item, type Snapshot, UpdateEncoderV1 } from 'yjs';
 import type { Digest } from '../graph/revision.ts';
+import { isWritten, keepsLines, lineEnd } from './joined-lines.ts';
 import { includes, textMember, textWith } from './live-text.ts';
 import { signaturesOf } from './signatures.ts';
 import { noteClashes } from './text-clashes.ts';
 import { letter } from './text-differences.ts';
 import { isKnownIn, isShownIn, type Piece, piecesOf, removePlaces } from './text-pieces.ts';
-import { freeAuthor, kindOfAuthor, sharedBy } from './text-states.ts';
+import { freeAuthor, sharedBy } from './text-states.ts';
 
 type Sides = readonly [Snapshot, Snapshot];
 
 const beginsWithLetter = new RegExp(`^${letter}`, 'u');
 const endsWithLetter = new RegExp(`${letter}$`, 'u');
 const partOfWord = new RegExp(`^${letter}{1,100}$`, 'u');
-const lineEnd = /[\r\n]/;
 
 /**
  * @param doc has the edits of both sides
- * @returns false if words of a writer of whole texts may have got into another line. Such a writer does not say to which side of
- * a line end its words belong
+ * @returns false if words may have got into another line (joined-lines.ts)
  */
 export function mendJoin(doc: Doc, sides: Sides, digest: Digest): boolean {
   if (includes(...sides) || includes(sides[1], sides[0])) return true;
@@ -41,11 +40,10 @@ export function mendJoin(doc: Doc, sides: Sides, digest: Digest): boolean {
     text,
     stretches.flatMap((stretch) => repeatsIn(stretch, sides, doc)),
   );
-  const seams = seamsOf(piecesOf(text, sides), sides);
-  for (const seam of seams) separate(doc, seam, digest);
+  for (const seam of seamsOf(piecesOf(text, sides), sides)) separate(doc, seam, digest);
   const textOf = (state: Snapshot) => textWith(doc, state);
   noteClashes(doc, textOf(sharedBy(...sides)), sides.map(textOf), digest);
-  return seams.every(keepsLines);
+  return keepsLines(piecesOf(text, sides), sides);
 }
 
 /** Pieces between two characters that no side has changed. A stretch does not end within a word that goes on in further pieces. */
@@ -156,8 +154,6 @@ interface Seam {
   /** The closest gap that a side has behind the left piece, and before the right one. */
   readonly behind: number;
   readonly before: number;
-  /** Whether a line ends in the pieces that one side alone has put directly before or behind the seam, or has deleted in it. */
-  readonly hasLines: boolean;
 }
 
 function seamsOf(pieces: readonly Piece[], sides: Sides): readonly Seam[] {
@@ -168,18 +164,6 @@ function seamsOf(pieces: readonly Piece[], sides: Sides): readonly Seam[] {
   const neighboursOf = (piece: Piece, end: 0 | 1) =>
     views.flatMap((view) => (view.has(piece) ? [view.get(piece)![end]] : []));
   const shown = pieces.filter(isShown);
-  const hasLineEnd = (from: number, step: number) => {
-    const other = views.find((view) => !view.has(shown[from]!));
-    for (let at = from; other && shown[at] && !other.has(shown[at]!); at += step)
-      if (lineEnd.test(shown[at]!.text)) return true;
-    return false;
-  };
-  const hasLostLineEnd = (left: Piece) =>
-    views.some((view) => {
-      for (let next = view.get(left)?.[1]; next && !next.isShown; next = view.get(next)![1])
-        if (lineEnd.test(next.text)) return true;
-      return false;
-    });
   return shown.slice(1).flatMap((right, at) => {
     const left = shown[at]!;
     const areOfSides = [left, right].every((piece) => views.some((view) => view.has(piece)));
@@ -190,8 +174,7 @@ function seamsOf(pieces: readonly Piece[], sides: Sides): readonly Seam[] {
     const before = Math.min(
       ...neighboursOf(right, 0).map((last) => gapOf(last && lastOf(last), endsWithLetter)),
     );
-    const hasLines = hasLineEnd(at, -1) || hasLineEnd(at + 1, 1) || hasLostLineEnd(left);
-    return { left, right, behind, before, hasLines };
+    return { left, right, behind, before };
   });
 }
 
@@ -231,16 +214,7 @@ function separate(doc: Doc, seam: Seam, digest: Digest): void {
   applyUpdate(doc, update.toUint8Array());
 }
 
-function keepsLines(seam: Seam): boolean {
-  const { before, behind, hasLines, left, right } = seam;
-  const [endsLine, beginsLine] = [lineEnd.test(lastOf(left)), lineEnd.test(firstOf(right))];
-  if (![left, right].some(isWritten) || (endsLine && beginsLine)) return true;
-  if (endsLine || beginsLine) return (endsLine ? before : behind) === gaps.line;
-  return !hasLines || separatorOf(seam) === '\n';
-}
-
 const isShown = (piece: Piece) => piece.isShown;
-const isWritten = ({ id }: Piece) => kindOfAuthor(id.client) === 'writer';
 const lettersOf = (pieces: readonly Piece[]) => pieces.map(({ text }) => text).join('');
 /** Both are empty for a picture. */
 const firstOf = ({ text }: Piece) => [...text.slice(0, 2)][0] ?? '';
