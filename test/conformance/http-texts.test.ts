@@ -246,6 +246,19 @@ describe('a text', () => {
     await document.typeBehind('tea, milk!');
   });
 
+  it('stays in conflict where a client has dropped the state of a merge that only another node has', async () => {
+    const [here, there] = [documentIn(await openWith('text')), documentIn(await openWith('text'))];
+    const first = await here.replicate({ text: 'tea\ntoast' });
+    const withEggs = await here.replicate({ ...first, text: 'tea\ntoast\neggs' }, 'a');
+    await here.replicate({ ...first, text: 'milk\ntea\ntoast' }, 'b');
+    await here.expectText('milk\ntea\ntoast\neggs');
+    await there.replicate({ text: first.text });
+    await there.replicate({ ...withEggs, text: 'tea\nham\ntoast\neggs' }, 'a');
+    await there.replicate({ ...(await here.get()), text: 'milk\ntea\ntoast', yjs: undefined });
+    await there.expectText('milk\ntea\ntoast');
+    expect(await there.conflicts()).toHaveLength(1);
+  });
+
   it('is merged when it is long, and both sides change both of its ends', async () => {
     const document = documentIn(await openWith('text'));
     const middle = Array.from({ length: 10_000 }, (_, at) => `line ${at}\n`).join('');

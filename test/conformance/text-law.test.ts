@@ -44,6 +44,9 @@ it.each<[readonly Writer[]]>([
 it.each<[string, number, readonly Writer[]]>([
   ['one side replaces a line whose start the other one has deleted', 166, ['http', 'http']],
   ['two sides delete the line ends before and behind one line', 170, ['http', 'http']],
+  ['one side adds a word, and the other one a line at the same place', 437, ['http', 'http']],
+  ['both sides add a line at the same place', 491, ['http', 'http']],
+  ['a client has pulled a merge with a side that has gone on since', 13, ['stateless', 'stateless']],
   ['a client drops a state that began after the common ancestor', 153, ['http', 'older', 'stateless']],
   ['a client has dropped the state of the common ancestor', 74, ['typist', 'stale', 'stateless']],
   [

@@ -4,7 +4,7 @@
  */
 
 import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
-import { generationOf, type Revision, revisionOf } from '../../src/document/graph/revision.ts';
+import { type Digest, generationOf, type Revision, revisionOf } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyGraph,
@@ -14,6 +14,7 @@ import {
 import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
 import { derivedTombstone, treeLeaves } from '../../src/document/graph/tree-projection.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
+import { flagging, followsTextMerge } from '../../src/document/text/first-merges.ts';
 import { addEdits, emptyText, openState, sharedText } from '../../src/document/text/live-text.ts';
 import { type TextRule, textRule } from '../../src/document/text/text-rule.ts';
 import { digest128 as digest } from '../../src/runtime/digest.ts';
@@ -285,10 +286,16 @@ export class TextStory {
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));
     const made = { body, added: all('added'), deleted: all('deleted') };
-    const child = (parents: readonly Revision[]) => {
-      const merge = this.#record({ ...made, parents }, digest(bytesOf({ body, parents })));
+    const step = (parents: readonly Revision[], idOf: Digest = digest) => {
+      const merge = this.#record({ ...made, parents }, idOf(bytesOf({ body, parents })));
       add(merge.revision, parents);
       return merge;
+    };
+    const child = (parents: readonly Revision[]) => {
+      const [side, ...others] = parents as [Revision, ...Revision[]];
+      if (body.text === bodyOf(side)!.text || followsTextMerge(graph, side)) return step(parents);
+      const flagged = step([side], flagging(digest));
+      return others.length > 0 ? step([flagged.revision, ...others]) : flagged;
     };
     // When another member is contested, each side gets a child, and only one child names the other sides.
     if (this.#below(8) === 0) for (const side of live.slice(1)) child([side]);

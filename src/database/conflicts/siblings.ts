@@ -165,8 +165,12 @@ function costOfMerge(contents: readonly BodyRecord[], costMax: number): number {
  * less. If all such merges were dropped, a document that changes faster than a thread answers would gather ever more sides.
  */
 export function isStillUseful({ graph }: Head, settlement: Settlement): boolean {
-  if (settlement.kind !== 'merged' || settlement.revision.deleted || settlement.further?.length) return false;
-  const { parents, revision } = settlement.revision;
+  if (settlement.kind !== 'merged' || settlement.revision.deleted) return false;
+  const { further = [], revision: first } = settlement;
+  const { revision } = first;
+  // A merge may take two steps on one side.
+  if (further.some((step) => step.parents[0] !== revision)) return false;
+  const parents = [...first.parents, ...further.flatMap((step) => step.parents.slice(1))];
   const isKnown = (each: Revision) => nodeOf(graph, each) !== undefined;
   return (
     !isKnown(revision) && parents.every(isKnown) && parents.filter((each) => isLeaf(graph, each)).length > 1

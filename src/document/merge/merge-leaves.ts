@@ -21,6 +21,7 @@ import { compareLeaves } from '../graph/winner.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { compareStamps } from '../stamp.ts';
+import { flagging, followsTextMerge } from '../text/first-merges.ts';
 import { joinDocuments, unseenWrites } from './joined-members.ts';
 import { bodyIn, type DocumentMarks, documentOf, type Marks, noMarks, writeMarks } from './marks.ts';
 import { type MergeRevision, merged, type ResolvableLeaf, type Rule, type Settlement } from './resolve.ts';
@@ -70,7 +71,15 @@ export function planMerge(merging: Merging): () => Settlement {
   const dropped = leaves.flatMap(
     ({ deleted, revision }) => (deleted && storedMarks(history, revision)?.dropped) || [],
   );
-  return () => settlementOf(goalsOf(sides, texts?.() ?? [], dropped), chosen, merging);
+  return () => {
+    const members = texts?.() ?? [];
+    const takesFirstText = (at: number) =>
+      at in members &&
+      members[at]!.text !== chosenBodies[at]!.text &&
+      !history.isMadeUp &&
+      !followsTextMerge(history.graph, chosen[at]!.revision);
+    return settlementOf(goalsOf(sides, members, dropped, takesFirstText), chosen, merging);
+  };
 }
 
 /** Merges that crossed a deletion bring nothing new, and must not bring the document back. */
@@ -132,6 +141,8 @@ interface Goal {
   readonly next: Next;
   /** The writes that it takes from leaves which do not become its parents. */
   readonly borrowed: Marks | undefined;
+  /** It is the first merge of a text on its branch (text/first-merges.ts). */
+  readonly isFlagged: boolean;
   readonly isBehind: boolean;
   /** Sides that get marks of a new origin get them together, or the next merge could not compare them. */
   readonly hasNewMarks: boolean;
@@ -144,6 +155,7 @@ function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
   dropped: readonly Marks[],
+  takesFirstText: (at: number) => boolean,
 ): readonly Goal[] {
   const ownTexts = sides.map((_, at) => jsonOf(texts[at] ?? {}));
   const joined = joinDocuments(sides, ownTexts, { dropped, sidesMax: updatedSidesMax });
@@ -179,7 +191,16 @@ function goalsOf(
     const hasNewMarks = isUpdated && (stored === undefined || stored.origin !== side.marks.origin);
     const borrowed =
       marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
-    return { leaf, next, borrowed, isBehind, hasNewMarks, spent: others.map((other) => other.leaf) };
+    const isFlagged = takesFirstText(result.places[0]!);
+    return {
+      leaf,
+      next,
+      borrowed,
+      isFlagged,
+      isBehind,
+      hasNewMarks,
+      spent: others.map((other) => other.leaf),
+    };
   });
 }
 
@@ -206,20 +227,20 @@ function settlementOf(
 }
 
 /**
- * Invariant 5: borrowed writes go into the id. That takes a step of its own before a merge, because nodes check the parents of a
+ * Borrowed writes (invariant 5) and the flag go into the id. That takes a step of its own before a merge, because nodes check the parents of a
  * device's merge by deriving its id from its content alone.
  */
 function stepsTo(
-  { borrowed, hasNewMarks, isBehind, leaf, next, spent }: Goal,
+  { borrowed, hasNewMarks, isBehind, isFlagged, leaf, next, spent }: Goal,
   history: History,
   isLoser: boolean,
 ): MergeRevision[] {
   if (!isBehind && !hasNewMarks && spent.length === 0) return [];
-  if (!borrowed) return [revisionOf([leaf, ...spent], next, history)!];
-  const digest: Digest = isLoser
-    ? (...bytes) => losingPrefix + history.digest(...bytes).slice(losingPrefix.length)
-    : history.digest;
-  const step = revisionOf([leaf], next, { digest }, jsonOf(borrowed))!;
+  if (!borrowed && !isFlagged) return [revisionOf([leaf, ...spent], next, history)!];
+  const own = isFlagged ? flagging(history.digest) : history.digest;
+  const digest: Digest =
+    isLoser && borrowed ? (...bytes) => losingPrefix + own(...bytes).slice(losingPrefix.length) : own;
+  const step = revisionOf([leaf], next, { digest }, borrowed && jsonOf(borrowed))!;
   return spent.length > 0 ? [step, revisionOf([step, ...spent], next, history)!] : [step];
 }
 

@@ -5,8 +5,7 @@
  *
  * Replication hides that an earlier revision was a merge, and only the state tells (text-sources.ts). A client that drops the state
  * may have pulled a merge with a word of the other side, and deleted that word. So the node has to have every revision of such a side.
- * A text that has never had a state is the exception, or PouchDB alone could not edit twice offline. A client that has pulled its first
- * merge brings the end of the merged side, too.
+ * The exception is a plain text on a branch without a merge (first-merges.ts), or PouchDB alone could not edit twice offline.
  */
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
@@ -14,6 +13,7 @@ import { generationOf, type Revision } from '../graph/revision.ts';
 import { hasWayBack, nodeOf, type RevisionGraph } from '../graph/revision-graph.ts';
 import { hasDerivedForm } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
+import { followsTextMerge } from './first-merges.ts';
 import { wasEditedLive } from './live-history.ts';
 import { hasAllOf, openState, plainTextOf, textMember } from './live-text.ts';
 import type { Ancestry } from './merged-text.ts';
@@ -26,8 +26,6 @@ import { mergeWords } from './word-merge.ts';
 /** The number of merges of merges that are followed back. */
 const depthMax = 8;
 const pairedSidesMax = 4;
-/** The number of earlier bodies of a side that are read in search of a state. */
-const searchedBodiesMax = 8;
 
 /** @param bodyOf gives the bodies of the sides, too, and undefined for one that is not stored */
 export function ancestryOf(
@@ -80,24 +78,14 @@ export function ancestryOf(
       if (state && continues(state)) continue;
       for (const parent of nodeOf(graph, revision)?.parents ?? []) if (heirs.has(parent)) untold.add(parent);
     }
-    if (hasGap && (sharesState || mayHaveHadState(graph, side, bodyOf))) isCertain = false;
+    if (hasGap && (sharesState || mayHideMerge(graph, side))) isCertain = false;
   }
   return isCertain ? { bodies, text, sources } : { bodies };
 }
 
-/** Whether an ancestor of this side may have a state. Merges make one, and the end of a side tells of a merge that is not here. */
-function mayHaveHadState(
-  graph: RevisionGraph,
-  side: Revision,
-  bodyOf: (revision: Revision) => JsonObject | undefined,
-): boolean {
-  if (graph.leaves.some(({ revision }) => hasDerivedForm(revision))) return true;
-  const lineage = lineageWithSources(graph, side, undefined);
-  return graph.nodes
-    .filter(({ revision, stored }) => stored && revision !== side && lineage.has(revision))
-    .slice(0, searchedBodiesMax)
-    .map(({ revision }) => bodyOf(revision) ?? {})
-    .some(openState);
+/** A merge by hand, by an open page or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
+function mayHideMerge(graph: RevisionGraph, side: Revision): boolean {
+  return followsTextMerge(graph, side) || graph.leaves.some(({ revision }) => hasDerivedForm(revision));
 }
 
 /** Tells whether a state was passed on since these ancestors. A later beginning does not know what was merged before it. */
