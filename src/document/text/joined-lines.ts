@@ -18,12 +18,13 @@ const isWord = ({ isShown, text }: Piece) => isShown && /\S/.test(text);
 
 /**
  * The law: a new word shares a line with its neighbour in the join exactly if it does in its own side, and no other word comes
- * into a phrase of new words.
+ * between the words of a new line.
  */
 export function keepsLines(pieces: readonly Piece[], sides: readonly Snapshot[]): boolean {
   const isNew = (piece: Piece) => !sides.every((side) => isKnownIn(side, piece));
   return sides.every((side) => {
     const isInSide = (piece: Piece) => isShownIn(side, piece);
+    const lines = linesOfPieces(pieces.filter(isInSide), isNew);
     const words = pieces.flatMap((piece, at) => (isWord(piece) && isInSide(piece) ? at : []));
     return words.slice(1).every((to, at) => {
       const span = pieces.slice(words[at], to + 1);
@@ -36,8 +37,21 @@ export function keepsLines(pieces: readonly Piece[], sides: readonly Snapshot[])
       const ends = between.filter(({ text }) => lineEnd.test(text));
       const isBroken = ends.some(({ isShown }) => isShown);
       if (ends.some(isInSide)) return isBroken;
-      const isPhrase = span.filter((piece) => isInSide(piece) && /\S/.test(piece.text)).every(isNew);
-      return !isBroken && !(isPhrase && between.some(isWord));
+      return !isBroken && !(lines.get(left)!.isNew && between.some(isWord));
     });
   });
+}
+
+/** The line in which each piece ends. A line is new if all its words are. */
+function linesOfPieces(pieces: readonly Piece[], isNew: (piece: Piece) => boolean) {
+  let line = { isNew: true };
+  const lines = new Map<Piece, typeof line>();
+  for (const piece of pieces) {
+    for (const [at, part] of piece.text.split(lineEnd).entries()) {
+      if (at > 0) line = { isNew: true };
+      line.isNew &&= isNew(piece) || !/\S/.test(part);
+    }
+    lines.set(piece, line);
+  }
+  return lines;
 }
