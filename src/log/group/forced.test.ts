@@ -103,8 +103,8 @@ it('whom a forced leader went on without is forced in turn, where that one is go
   for (const other of [first, second]) other.setCut(true);
   await until(() => expect(third.group.status().leader).toBeUndefined());
   expect(await third.group.forcePromotion([])).toBe('elected');
-  // This node hears the others, but they do not hear it.
-  vi.spyOn(first.group, 'serve').mockRejectedValue(new Error('lost'));
+  // The first node hears of the new leader, but its request to be taken in never arrives.
+  for (const { group } of [first, third]) vi.spyOn(group, 'serve').mockRejectedValue(new Error('lost'));
   first.setCut(false);
   await until(() => expect(first.group.status().fencedOut).toBe(true));
   await third.close();
