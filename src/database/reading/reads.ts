@@ -17,7 +17,7 @@ import {
 } from '../../document/graph/revision-path.ts';
 import {
   hasDerivedForm,
-  hasTreeChild,
+  isDerivedTombstone,
   mergedParentOf,
   treeLeaves,
 } from '../../document/graph/tree-projection.ts';
@@ -256,22 +256,12 @@ function latestOf(head: Head, revision: Revision): Revision | undefined {
 function bodyOf(context: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
   if (revision === head.winner) return head;
   const node = nodeOf(head.graph, revision);
+  // A derived tombstone leaves the tree when its branch goes on, but a replicator may have listed it before.
   if (node === undefined)
-    return derivedParent(context, head.graph, revision) === undefined ? undefined : DERIVED;
+    return isDerivedTombstone(head.graph, revision, context.digest) ? DERIVED : undefined;
   if (!node.stored) return undefined;
   const record = context.store.get(context.keys.body(head.id, revision));
   return record === undefined ? undefined : decodeBody(record);
-}
-
-/** The merged branch that a derived tombstone ends; undefined when the revision is not a derived tombstone. */
-function derivedParent(
-  context: DocumentContext,
-  graph: RevisionGraph,
-  revision: Revision,
-): Revision | undefined {
-  const parent = mergedParentOf(graph, revision, context.digest);
-  // A branch that goes on in the tree has no tombstone.
-  return parent && hasTreeChild(graph, parent) ? undefined : parent;
 }
 
 function describe(
@@ -317,7 +307,8 @@ function treePath(
   revision: Revision,
   until?: ReadonlySet<Revision>,
 ) {
-  const parent = nodeOf(graph, revision) !== undefined ? undefined : derivedParent(context, graph, revision);
+  const parent =
+    nodeOf(graph, revision) !== undefined ? undefined : mergedParentOf(graph, revision, context.digest);
   return parent === undefined
     ? pathOf(graph, revision, until)
     : pathOfDerived(graph, revision, parent, until);

@@ -95,12 +95,3 @@ function endsOfMerge(parents: readonly Revision[], digest: Digest): ReadonlyMap<
   }
   return ends;
 }
-
-/** Whether the tree goes on from this revision. Its children there have the next generation. */
-export function hasTreeChild({ nodes }: RevisionGraph, revision: Revision): boolean {
-  const generation = generationOf(revision);
-  const end = countAbove(nodes, generation);
-  for (let index = countAbove(nodes, generation + 1); index < end; index++)
-    if (nodes[index]!.parents[0] === revision) return true;
-  return false;
-}
