@@ -373,7 +373,8 @@ export class Databases {
   async close(): Promise<void> {
     this.#closed = true;
     await this.#changes;
-    await Promise.all([...this.#open.values()].map((database) => database.retire()));
+    const closed = nodeClosed();
+    await Promise.all([...this.#open.values()].map((database) => database.retire(closed)));
     await this.#sweeping;
   }
 
@@ -494,6 +495,7 @@ export class Databases {
   }
 
   #oneByOne<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#closed) return Promise.reject(nodeClosed());
     const result = this.#changes.then(work);
     this.#changes = result.catch(() => undefined);
     return result;
@@ -570,4 +572,8 @@ function noneOfItsOwn(name: string) {
     'not_found',
     `The database ${JSON.stringify(name)} belongs to the cluster, not to this node alone.`,
   );
+}
+
+function nodeClosed(): TercetError {
+  return failure('service_unavailable', 'The node is closed.');
 }

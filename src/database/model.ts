@@ -233,7 +233,8 @@ export interface ChangeRow {
 export interface ChangesQuery {
   /** A sequence token, `0` or `now`. */
   readonly since: string;
-  readonly style: 'main_only' | 'all_docs';
+  /** With `all_docs` a row names all leaves, and otherwise only the winner. */
+  readonly style?: 'main_only' | 'all_docs';
   readonly descending?: boolean;
   /** The number of rows after filtering. */
   readonly limit?: number;

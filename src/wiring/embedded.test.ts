@@ -25,12 +25,22 @@ it('a program makes, writes, reads, follows and deletes a database of its own', 
   expect(await notes.info()).toMatchObject({ documentCount: 1 });
   const rows = [];
   for await (const chunk of notes.allDocuments({})) rows.push(...chunk);
-  for await (const batch of notes.changes({ since: '0', style: 'main_only' })) rows.push(...batch.rows);
+  for await (const batch of notes.changes({ since: '0' })) rows.push(...batch.rows);
   expect(rows).toMatchObject([{ id: 'a' }, { id: 'a' }]);
 
   await databases.delete('notes');
   expect(() => databases.get('notes')).toThrow(expect.objectContaining({ code: 'not_found' }));
   expect(updates).toEqual(['created', 'updated', 'deleted']);
+});
+
+it('a closed node refuses reads and edits, and does not say that the database is gone', async () => {
+  const { close, databases } = await openAlone();
+  const notes = await databases.create('notes');
+  await close();
+  const refusal = { code: 'service_unavailable' };
+  expect(() => notes.read('a')).toThrow(expect.objectContaining(refusal));
+  await expect(async () => notes.edit([edit])).rejects.toMatchObject(refusal);
+  await expect(databases.create('more')).rejects.toMatchObject(refusal);
 });
 
 it('the deprecated members work', async () => {
