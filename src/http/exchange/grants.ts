@@ -11,6 +11,7 @@
  *    It is compared once more at its last byte, so that nobody keeps a write ready with which to undo his removal.
  * 3. A write that has arrived whole gets its answer. It may be the very write that ended the right.
  * 4. Every other answer is cut, so that it does not look complete. The client learns the reason when it asks again.
+ * 5. A request that changes the people of a database ends only with its account. The leader judges it by the latest `_security`.
  *
  * The node that a client is connected to watches the account. A node to which it forwards the request watches `_security` only.
  */

@@ -17,7 +17,7 @@ export function keepRights(exchange: Exchange, addressed: string | undefined): v
   if (exchange.grant !== undefined || response.writableEnded || response.destroyed) return;
   if (principal.isPeer || principal.by === 'admin-party') return;
   const { grants } = shared;
-  // The leader judges these by the latest `_security`. A loss that this node learns late may be older than the request.
+  // Rule 5. A loss that this node learns late may be older than the request.
   const database = changesPeople(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
   const grant: Grant = { principal, database, security: grants.securityOf(database), holder };
