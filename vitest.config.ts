@@ -1,7 +1,14 @@
+import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { closingLine } from './test/closing-line.ts';
 import { LongestFirst } from './test/longest-first.ts';
 import { hasLongVariant, longVariants, type Tier, testFiles, tierOf } from './test/tiers.ts';
+
+const root = fileURLToPath(new URL('.', import.meta.url))
+  .replaceAll('\\', '/')
+  .replace(/[^\w/]/g, '\\$&');
+/** The modules that Node loads by itself; see test/native-modules.ts. */
+const nativeModules = new RegExp(`^${root}(src|simulation)/(?!.*\\.test\\.ts$).*\\.ts$`);
 
 export default defineConfig(({ mode }) => {
   const isLong = mode === 'long';
@@ -16,7 +23,13 @@ export default defineConfig(({ mode }) => {
       env: isLong ? Object.fromEntries(switches) : {},
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
-      setupFiles: ['test/compiled-threads.ts', 'test/seeded-cases.ts', ...setupFiles],
+      setupFiles: [
+        'test/native-modules.ts',
+        'test/compiled-threads.ts',
+        'test/seeded-cases.ts',
+        ...setupFiles,
+      ],
+      server: { deps: { external: [nativeModules] } },
       restoreMocks: true,
       unstubEnvs: true,
       unstubGlobals: true,

@@ -1,4 +1,15 @@
-import { cp, mkdtemp, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import {
+  cp,
+  type FileHandle,
+  mkdtemp,
+  open as openFile,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -27,11 +38,11 @@ interface Options {
   readonly askPeer?: (url: string) => Promise<string | undefined>;
 }
 
-async function open(name: keyof typeof urls, options: Options = {}, opening = openIdentity) {
+async function open(name: keyof typeof urls, options: Options = {}) {
   const dataDirectory = options.dataDirectory ?? (await mkdtemp(join(tmpdir(), 'tercet-identity-')));
   if (options.dataDirectory === undefined) directories.push(dataDirectory);
   const others = (options.nodes ?? []).filter((node) => node !== name);
-  const identity = await opening({
+  const identity = await openIdentity({
     settings: {
       copy: options.copy,
       dataDirectory,
@@ -106,21 +117,22 @@ describe('node.json', () => {
     expect((await stat(join(first.dataDirectory, 'node.json'))).mode & 0o777).toBe(0o600);
   });
 
-  test('has a name that survives a loss of power once it is needed', async ({ onTestFinished }) => {
-    // The real function, with its calls counted: no test can take a disk's power away.
-    vi.doMock('../store/data-directory.ts', async (original) => {
-      const real = await original<typeof import('../store/data-directory.ts')>();
-      return { ...real, syncDirectory: vi.fn(real.syncDirectory) };
+  test('has a name that survives a loss of power once it is needed', async ({ skip }) => {
+    skip(process.platform === 'win32', 'Windows cannot sync a directory');
+    // No test can take a disk's power away, so this one notes what is synced.
+    const handle = await openFile(import.meta.filename);
+    await handle.close();
+    const { sync } = handle;
+    const synced: number[] = [];
+    vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'sync').mockImplementation(async function (
+      this: FileHandle,
+    ) {
+      synced.push((await this.stat()).ino);
+      return sync.call(this);
     });
-    vi.resetModules();
-    onTestFinished(() => {
-      vi.doUnmock('../store/data-directory.ts');
-      vi.resetModules();
-    });
-    const counted = await import('./identity.ts');
-    const { syncDirectory } = await import('../store/data-directory.ts');
-    const { dataDirectory } = await open('n1', {}, counted.openIdentity);
-    expect(vi.mocked(syncDirectory)).toHaveBeenLastCalledWith(dataDirectory);
+    const { dataDirectory } = await open('n1');
+    const wanted = await Promise.all([stat(join(dataDirectory, 'node.json')), stat(dataDirectory)]);
+    expect(synced.slice(-2)).toEqual(wanted.map(({ ino }) => ino));
   });
 
   test('keeps another node from taking the directory', async () => {
