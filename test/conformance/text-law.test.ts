@@ -28,6 +28,7 @@ it('what people type is always merged, to the words and the order that their edi
 
 it.each<[readonly Writer[]]>([
   [['http', 'http']],
+  [['http', 'letters']],
   [['http', 'stale', 'stale']],
   [['typist', 'http', 'stale']],
   [['http', 'older', 'stateless']],
@@ -46,6 +47,7 @@ it.each<[string, number, readonly Writer[]]>([
   ['two sides delete the line ends before and behind one line', 170, ['http', 'http']],
   ['one side adds a word, and the other one a line at the same place', 437, ['http', 'http']],
   ['both sides add a line at the same place', 491, ['http', 'http']],
+  ['release 0.3.0 writes a word anew that the other side has deleted', 24, ['http', 'letters']],
   ['a client has pulled a merge with a side that has gone on since', 13, ['stateless', 'stateless']],
   ['a client drops a state that began after the common ancestor', 153, ['http', 'older', 'stateless']],
   ['a client has dropped the state of the common ancestor', 74, ['typist', 'stale', 'stateless']],

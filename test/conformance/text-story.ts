@@ -3,6 +3,7 @@
  * model is a pair of sets. Every word is written once and names its line, so the right words of a revision are known without a merge.
  */
 
+import { simpleDiffString } from 'lib0/diff';
 import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
 import { type Digest, generationOf, type Revision, revisionOf } from '../../src/document/graph/revision.ts';
 import {
@@ -15,22 +16,21 @@ import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revisio
 import { derivedTombstone, treeLeaves } from '../../src/document/graph/tree-projection.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { flagging, followsTextMerge } from '../../src/document/text/first-merges.ts';
-import { addEdits, emptyText, openState, sharedText } from '../../src/document/text/live-text.ts';
-import { type TextRule, textRule } from '../../src/document/text/text-rule.ts';
+import { addEdits, emptyText, openState, sharedText, storedText } from '../../src/document/text/live-text.ts';
+import { textRule } from '../../src/document/text/text-rule.ts';
 import { digest128 as digest } from '../../src/runtime/digest.ts';
 
 /**
  * - `typist`: an editor, whose revisions have the true edits.
  * - `http`: sends the whole text to a node.
+ * - `letters`: sends it to a node of release 0.3.0, which makes one edit from the first changed letter to the last.
  * - `stale`, `older`, `stateless`: replicate like PouchDB. They leave `yjs` as it is, write back the first one that they saw, or drop it.
  */
-export type Writer = 'typist' | 'http' | 'stale' | 'older' | 'stateless';
+export type Writer = 'typist' | 'http' | 'letters' | 'stale' | 'older' | 'stateless';
 
 export interface StoryOptions {
   readonly writers: readonly Writer[];
   readonly steps?: number;
-  /** The rule of each node, for a story with nodes of another release. */
-  readonly ruleOf?: (node: number) => TextRule;
 }
 
 interface Written {
@@ -43,7 +43,6 @@ interface Written {
 }
 
 interface StoryNode {
-  readonly rule: TextRule;
   graph: RevisionGraph;
   readonly compacted: Set<Revision>;
   /** The graph in which the node last looked for conflicts. */
@@ -90,8 +89,7 @@ export class TextStory {
   constructor(seed: number, options: StoryOptions) {
     this.#seed = seed;
     this.#options = options;
-    this.#nodes = Array.from({ length: 2 + this.#below(5) }, (_, at) => ({
-      rule: options.ruleOf?.(at) ?? textRule,
+    this.#nodes = Array.from({ length: 2 + this.#below(5) }, () => ({
       graph: emptyGraph,
       compacted: new Set(),
     }));
@@ -111,16 +109,17 @@ export class TextStory {
     const { steps = 24, writers } = this.#options;
     const text = [1, 2, 3, 4].map((line) => wordOf(line, 0)).join('\n');
     const isPlain = writers.some((writer) => ['stale', 'stateless'].includes(writer)) && this.#below(2) === 0;
-    const first = this.#write(undefined, isPlain ? { text } : this.#put(this.#nodes[0]!, undefined, text));
+    const first = this.#write(undefined, isPlain ? { text } : this.#put(undefined, text));
     for (const node of this.#nodes) this.#bring(node, first);
     const people = writers.map((writer): Person => ({ writer, seen: first, pulled: emptyGraph }));
     const compacts = this.#below(2) === 0;
     for (let step = 0; step < steps && this.wrong.length === 0; step++) {
       const [node, person] = [this.#pick(this.#nodes), this.#pick(people)];
       const act = this.#pick(['edit', 'edit', 'push', 'push', 'pull', 'copy', 'copy', 'compact']);
-      if (person.writer === 'http') person.seen = this.#winnerOf(node);
-      if (act === 'edit' || act === 'push') person.seen = this.#edit(person, node, first);
-      if (act === 'push' || act === 'pull' || person.writer === 'http') this.#push(person, node);
+      const isAtNode = person.writer === 'http' || person.writer === 'letters';
+      if (isAtNode) person.seen = this.#winnerOf(node);
+      if (act === 'edit' || act === 'push') person.seen = this.#edit(person, first);
+      if (act === 'push' || act === 'pull' || isAtNode) this.#push(person, node);
       if (act === 'copy') this.#copy(this.#pick(this.#nodes).graph, node);
       if (act === 'compact' && compacts)
         for (const parent of node.graph.nodes.flatMap(({ parents }) => parents)) node.compacted.add(parent);
@@ -147,7 +146,7 @@ export class TextStory {
     return 'endless';
   }
 
-  #edit({ seen, writer }: Person, node: StoryNode, first: Written): Written {
+  #edit({ seen, writer }: Person, first: Written): Written {
     let text = String(seen.body.text);
     const splices = Array.from({ length: 1 + this.#below(3) }, () => {
       const splice = this.#change(text);
@@ -155,7 +154,8 @@ export class TextStory {
       return splice;
     });
     if (writer === 'typist') return this.#write(seen, this.#type(seen.body, splices));
-    if (writer === 'http') return this.#write(seen, this.#put(node, seen, text));
+    if (writer === 'http') return this.#write(seen, this.#put(seen, text));
+    if (writer === 'letters') return this.#write(seen, this.#putLetters(seen.body, text));
     const { yjs } = { stale: seen.body, older: first.body, stateless: {} as JsonObject }[writer];
     return this.#write(seen, yjs === undefined ? { text } : { text, yjs });
   }
@@ -206,9 +206,18 @@ export class TextStory {
     return { ...value };
   }
 
-  #put({ rule }: StoryNode, parent: Written | undefined, text: string): JsonObject {
+  #put(parent: Written | undefined, text: string): JsonObject {
     const kept = { always: true, digest, writer: this.#draw() };
-    return parsed(rule.withState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
+    return parsed(textRule.withState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
+  }
+
+  #putLetters(before: JsonObject, text: string): JsonObject {
+    const doc = openState(before)!;
+    doc.clientID = this.#below(2 ** 32);
+    const { index, insert, remove } = simpleDiffString(String(before.text), text);
+    doc.getText('text').delete(index, remove);
+    doc.getText('text').insert(index, insert);
+    return storedText(doc);
   }
 
   #write(parent: Written | undefined, body: JsonObject): Written {
@@ -258,12 +267,12 @@ export class TextStory {
   #settle(node: StoryNode): void {
     while (this.wrong.length === 0 && node.settled !== node.graph) {
       node.settled = node.graph;
-      node.rule.choicesOfSides(liveLeaves(node)).some((live) => live.length > 1 && this.#merge(node, live));
+      textRule.choicesOfSides(liveLeaves(node)).some((live) => live.length > 1 && this.#merge(node, live));
     }
   }
 
   #merge(node: StoryNode, live: readonly Revision[]): boolean {
-    const { compacted, graph, rule } = node;
+    const { compacted, graph } = node;
     const add = (revision: Revision, parents: readonly Revision[], deleted = false) => {
       node.graph = addRevision(node.graph, { revision, parents, deleted, stored: true }).graph;
     };
@@ -271,7 +280,8 @@ export class TextStory {
     const bodies = sides.map(({ body }) => body);
     if (
       bodies.every(
-        (body) => JSON.stringify(body) === JSON.stringify(bodies[0]) || rule.areEqualTexts(body, bodies[0]!),
+        (body) =>
+          JSON.stringify(body) === JSON.stringify(bodies[0]) || textRule.areEqualTexts(body, bodies[0]!),
       )
     ) {
       for (const side of live.slice(1)) add(derivedTombstone(side, digest), [side], true);
@@ -281,8 +291,8 @@ export class TextStory {
       nodeOf(graph, revision)?.stored === true && !compacted.has(revision)
         ? this.#written.get(revision)?.body
         : undefined;
-    const ancestry = rule.ancestryOf(graph, live, bodyOf);
-    const body = rule.mergedText(bodies, ancestry.bodies[0] ?? {}, digest, ancestry, live);
+    const ancestry = textRule.ancestryOf(graph, live, bodyOf);
+    const body = textRule.mergedText(bodies, ancestry.bodies[0] ?? {}, digest, ancestry, live);
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));
     const made = { body, added: all('added'), deleted: all('deleted') };

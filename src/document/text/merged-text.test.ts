@@ -143,6 +143,14 @@ describe('whole texts that nodes have taken', () => {
     }
   });
 
+  it('keep a word whole that a node of release 0.3.0 has cut', () => {
+    const base = put({}, 'buy tea toast now', '');
+    const cut = openState(base)!;
+    cut.getText('text').delete('buy t'.length, 'ea t'.length);
+    const other = put(base, 'buy toast now please', 'a');
+    expect(merged(base, storedText(cut), other).text).toBe('buy toast now please');
+  });
+
   it('keep a new word in its line, or stay in conflict without their ancestor', () => {
     const base = put({}, 'tea', '');
     const merges = [...'abcdef'].map((name) => {

@@ -1,17 +1,20 @@
 /**
  * Releases before 0.3.0 guessed edits without a note (text-sources.ts), and their states do not say who wrote them. So a state counts
  * as one of theirs unless it has a mark: the edit of an author that only a later release can have.
+ *
+ * Release 0.3.0 also turned a whole text into edits that may cut words, or write them anew. Their authors look like editors, so they
+ * are known only in a text that has had no editor.
  */
 
 import { createSnapshot, type Doc, type Snapshot } from 'yjs';
 import { namesOf, wasEditedLive } from './live-history.ts';
 import { includes, sharedText, textMember, textWith } from './live-text.ts';
 import { signaturesOf } from './signatures.ts';
-import { differences, wordsOf } from './text-differences.ts';
-import { isKnownIn, piecesOf } from './text-pieces.ts';
+import { differences, linesOf, wordsOf } from './text-differences.ts';
+import { isKnownIn, isShownIn, piecesOf } from './text-pieces.ts';
 import { authorsOfNotes } from './text-sources.ts';
 import { kindOfAuthor, sharedBy } from './text-states.ts';
-import { addsUp } from './word-merge.ts';
+import { addsUp, mergeWords } from './word-merge.ts';
 
 /** Whether a state may have a guess without a note, beyond the edits that it shares with another one. */
 export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
@@ -35,8 +38,10 @@ export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boole
 export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot]): boolean {
   const shared = sharedBy(...sides);
   const guessers = sides.filter((side) => mayHideGuess(doc, side, shared)).length;
-  if (guessers === 0) return false;
+  const isLive = wasEditedLive(doc);
+  if (guessers === 0 && isLive) return false;
   const [before, ...texts] = [shared, ...sides].map((state) => textWith(doc, state)) as [string, ...string[]];
+  if (!isLive && hasDoubtfulEdits(doc, shared, () => mergeWords(before, texts))) return true;
   const [one, other] = sides.map((side, at) =>
     [texts[at]!, textWith(doc, createSnapshot(shared.ds, side.sv))]
       .flatMap((text) => differences(before, text))
@@ -44,4 +49,25 @@ export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot]): 
   );
   const words = new Set(one);
   return (guessers > 1 && other!.some((word) => words.has(word))) || !addsUp(before, texts, sharedText(doc));
+}
+
+/** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */
+function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | undefined): boolean {
+  let [isFound, followsDeletion] = [false, false];
+  for (const piece of piecesOf(doc.getText(textMember), [shared])) {
+    if (isKnownIn(shared, piece))
+      followsDeletion = !piece.isShown && (followsDeletion || !isShownIn(shared, piece));
+    else if (kindOfAuthor(piece.id.client) === 'editor') {
+      if (followsDeletion) return true;
+      isFound = true;
+    }
+  }
+  // Lines that two sides add at one place have no right order.
+  const lines = (text?: string) =>
+    text &&
+    linesOf(text)
+      .map((line) => line.trim())
+      .sort()
+      .join('\n');
+  return isFound && lines(sharedText(doc)) !== lines(merge());
 }
