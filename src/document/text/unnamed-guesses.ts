@@ -42,13 +42,15 @@ export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot]): 
   if (guessers === 0 && isLive) return false;
   const [before, ...texts] = [shared, ...sides].map((state) => textWith(doc, state)) as [string, ...string[]];
   if (!isLive && hasDoubtfulEdits(doc, shared, () => mergeWords(before, texts))) return true;
+  if (!addsUp(before, texts, sharedText(doc))) return true;
+  if (guessers < 2) return false;
   const [one, other] = sides.map((side, at) =>
     [texts[at]!, textWith(doc, createSnapshot(shared.ds, side.sv))]
       .flatMap((text) => differences(before, text))
       .flatMap(({ insert }) => wordsOf(insert)),
   );
   const words = new Set(one);
-  return (guessers > 1 && other!.some((word) => words.has(word))) || !addsUp(before, texts, sharedText(doc));
+  return other!.some((word) => words.has(word));
 }
 
 /** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */
