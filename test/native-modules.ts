@@ -1,6 +1,6 @@
 /**
  * Lets Node load the code under test, as it does in production. Vitest's own loader turns each use of an import into the call of a
- * getter, which costs a quarter of the processor time of the tests. So `vi.mock` cannot replace a module of `src/`.
+ * getter, which costs the simulator a fifth of its processor time. So `vi.mock` cannot replace a module of `src/`.
  */
 
 import { register } from 'node:module';

@@ -23,7 +23,7 @@ import { digest128 as digest } from '../../src/runtime/digest.ts';
 /**
  * - `typist`: an editor, whose revisions have the true edits.
  * - `http`: sends the whole text to a node.
- * - `letters`: sends it to a node of release 0.3.0, which makes one edit from the first changed letter to the last.
+ * - `letters`: makes one edit from the first changed letter to the last, as a node of release 0.3.0 does at its coarsest.
  * - `stale`, `older`, `stateless`: replicate like PouchDB. They leave `yjs` as it is, write back the first one that they saw, or drop it.
  */
 export type Writer = 'typist' | 'http' | 'letters' | 'stale' | 'older' | 'stateless';
