@@ -1,4 +1,5 @@
 import fc from 'fast-check';
+import { simpleDiffString } from 'lib0/diff';
 import { assert, describe, expect, it } from 'vitest';
 import { digest128 } from '../../runtime/digest.ts';
 import type { Revision } from '../graph/revision.ts';
@@ -130,6 +131,7 @@ describe('whole texts that nodes have taken', () => {
     ['at six.', ['at seven.'], ['at eight.'], /^at (seven eight|eight seven)\.$/],
     ['tea', ['tea\n'], ['tea\n'], /^tea\n\n$/],
     ['a tea', ['a teapot'], ['a hot tea today'], /^a hot teapot today$/],
+    ['buy tea now', ['buy tea'], ['buy now'], /^buy $/],
     ['tea', ['tea, ham'], ['tea, ham', 'tea, ham, eggs'], /^tea, ham, eggs$/],
     ['one\ntea\ntwo', ['one\ntwo'], ['first\ntea\nsecond'], /^first\nsecond$/],
     ['a\nok\nb\nok\nc', ['a\nb\nok\nc'], ['x\nok\ny\nok\nz'], /^x\ny\nok\nz$/],
@@ -149,6 +151,30 @@ describe('whole texts that nodes have taken', () => {
     cut.getText('text').delete('buy t'.length, 'ea t'.length);
     const other = put(base, 'buy toast now please', 'a');
     expect(merged(base, storedText(cut), other).text).toBe('buy toast now please');
+  });
+
+  it('lose no word that a node of release 0.3.0 has made of the letters of a word that the other side replaces', () => {
+    const word = fc.stringMatching(/^[act]{1,4}$/);
+    const letterwise = (before: JsonObject, text: string) => {
+      const doc = openState(before)!;
+      const { index, insert, remove } = simpleDiffString(String(before.text), text);
+      doc.getText('text').delete(index, remove);
+      doc.getText('text').insert(index, insert);
+      return storedText(doc);
+    };
+    const whole = (before: JsonObject, text: string) => put(before, text, 'a');
+    const past = fc.array(fc.tuple(fc.constantFrom(letterwise, whole), word), { maxLength: 3 });
+    const story = fc.property(word, past, word, (first, earlier, last) => {
+      const base = earlier.reduce(
+        (body, [write, each]) => write(body, `buy ${each} now`),
+        whole({}, `buy ${first} now`),
+      );
+      fc.pre(base.text !== `buy ${last} now`);
+      const sides = [letterwise(base, `buy ${last} now`), whole(base, 'buy dog now')];
+      const merge = mergedText(sides, base, digest128);
+      if (merge !== 'conflict') expect([`buy ${last} dog now`, `buy dog ${last} now`]).toContain(merge.text);
+    });
+    fc.assert(story, { numRuns: 300 });
   });
 
   it('keep a new word in its line, or stay in conflict without their ancestor', () => {

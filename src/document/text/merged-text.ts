@@ -89,12 +89,12 @@ export function certainMerge(
   revisions: readonly Revision[],
   digest: Digest,
 ): Doc | undefined {
-  const [sides, ancestors] = [bodies.map(openSide), ancestry.bodies.map(openSide)];
+  const sides = bodies.map(openSide);
   const texts = sides.map(({ text }) => text);
   const areEqual = texts.every((text) => text === texts[0]);
   const roundsOfSides = sides.map(({ isPlain, state }) => (isPlain ? 0 : roundsOf(state)));
   const rounds = Math.min(...roundsOfSides);
-  const join = joinOf(sides, ancestors, digest);
+  const join = joinOf(sides, ancestry, digest);
   let { doc } = join;
   const wanted = join.guessers === 0 ? sharedText(doc) : areEqual ? texts[0] : mergedWords(join, ancestry);
   if (wanted === undefined) return undefined;
@@ -162,7 +162,8 @@ interface Join {
   readonly guessers: number;
 }
 
-function joinOf(sides: readonly Side[], ancestors: readonly Side[], digest: Digest): Join {
+function joinOf(sides: readonly Side[], ancestry: Ancestry, digest: Digest): Join {
+  const ancestors = ancestry.bodies.map(openSide);
   const guesses = sides.map(({ state }) => guessesOf(state));
   const shared = [...guesses[0]!].filter((key) => guesses.every((keys) => keys.has(key)));
   const guessers = guesses.filter(({ size }) => size > shared.length).length;
@@ -174,7 +175,7 @@ function joinOf(sides: readonly Side[], ancestors: readonly Side[], digest: Dige
   const doc = emptyText();
   for (const { state } of areTrue ? sides : [...sides, ...ancestors]) {
     const pair = add(doc, state);
-    areTrue &&= guessers < 2 && mendJoin(doc, pair, digest) && !mayBeMisjoined(doc, pair);
+    areTrue &&= guessers < 2 && mendJoin(doc, pair, digest) && !mayBeMisjoined(doc, pair, ancestry.text);
   }
   return { sides, ancestors, doc, guessers: areTrue ? guessers : Number.POSITIVE_INFINITY };
 }

@@ -10,11 +10,14 @@ import { createSnapshot, type Doc, type Snapshot } from 'yjs';
 import { namesOf, wasEditedLive } from './live-history.ts';
 import { includes, sharedText, textMember, textWith } from './live-text.ts';
 import { signaturesOf } from './signatures.ts';
-import { differences, linesOf, wordsOf } from './text-differences.ts';
+import { differences, letter, linesOf, wordsOf } from './text-differences.ts';
 import { isKnownIn, isShownIn, piecesOf } from './text-pieces.ts';
 import { authorsOfNotes } from './text-sources.ts';
 import { kindOfAuthor, sharedBy } from './text-states.ts';
-import { addsUp, mergeWords } from './word-merge.ts';
+import { addsUp, addsWord, mergeWords } from './word-merge.ts';
+
+const twoLetters = new RegExp(`${letter}{2}`, 'u');
+const noLetter = new RegExp(`(?!${letter}).`, 'su');
 
 /** Whether a state may have a guess without a note, beyond the edits that it shares with another one. */
 export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
@@ -34,13 +37,22 @@ export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boole
   );
 }
 
-/** Whether both sides may have one change from different guesses, or a guess of single letters has broken a word. @param doc is their join */
-export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot]): boolean {
+/**
+ * Whether both sides may have one change from different guesses, or a guess of single letters has broken a word.
+ * @param doc is their join
+ * @param ancestor the text from which both come, if it is known
+ */
+export function mayBeMisjoined(
+  doc: Doc,
+  sides: readonly [Snapshot, Snapshot],
+  ancestor: string | undefined,
+): boolean {
   const shared = sharedBy(...sides);
   const guessers = sides.filter((side) => mayHideGuess(doc, side, shared)).length;
   const isLive = wasEditedLive(doc);
   if (guessers === 0 && isLive) return false;
-  const [before, ...texts] = [shared, ...sides].map((state) => textWith(doc, state)) as [string, ...string[]];
+  const texts = sides.map((side) => textWith(doc, side));
+  const before = isLive ? textWith(doc, shared) : baseOf(doc, shared, ancestor);
   if (!isLive && hasDoubtfulEdits(doc, shared, () => mergeWords(before, texts))) return true;
   if (!addsUp(before, texts, sharedText(doc))) return true;
   if (guessers < 2) return false;
@@ -51,6 +63,26 @@ export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot]): 
   );
   const words = new Set(one);
   return other!.some((word) => words.has(word));
+}
+
+/**
+ * The text against which the words of two sides are counted. The shared edits give it without an ancestor, but lack the characters
+ * that both sides have deleted. If that cuts a word, its rest would pass for an old word, so the ancestor counts then.
+ */
+function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): string {
+  const parts: string[] = [];
+  let hadGap = false;
+  for (const piece of piecesOf(doc.getText(textMember), [shared])) {
+    if (isShownIn(shared, piece)) {
+      // Two words stay apart although both sides have deleted the space between them.
+      if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`))
+        parts.push(' ');
+      parts.push(piece.text);
+      hadGap = false;
+    } else hadGap ||= isKnownIn(shared, piece) && noLetter.test(piece.text);
+  }
+  const text = parts.join('');
+  return ancestor !== undefined && addsWord(ancestor, text) ? ancestor : text;
 }
 
 /** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */

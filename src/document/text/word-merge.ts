@@ -56,8 +56,20 @@ export function mergeWords(before: string, sides: readonly string[]): string | u
  * Counts do not depend on a guess where a change was made, so they show a word that one side moved and the other one deleted.
  */
 export function addsUp(before: string, sides: readonly string[], merge: string): boolean {
+  return changesOfCounts(before, [merge, ...sides]).every(([merged, ...changes]) => {
+    const total = (sign: number) => changes.reduce((sum, by) => (by * sign > 0 ? sum + by : sum), 0);
+    return merged! >= Math.max(0, ...changes) + total(-1) && merged! <= Math.min(0, ...changes) + total(1);
+  });
+}
+
+/** Whether the second text has some word more often than the first. */
+export function addsWord(before: string, after: string): boolean {
+  return changesOfCounts(before, [after]).some(([by]) => by! > 0);
+}
+
+/** For each word of a changed line, how many times more each text has it. */
+function changesOfCounts(before: string, texts: readonly string[]): readonly (readonly number[])[] {
   const counts = new Map<string, number[]>();
-  const texts = [merge, ...sides];
   for (const [at, text] of texts.entries()) {
     const count = (part: string, by: number) => {
       for (const word of wordsOf(part)) {
@@ -70,10 +82,7 @@ export function addsUp(before: string, sides: readonly string[], merge: string):
       count(remove, -1);
     }
   }
-  return [...counts.values()].every(([merged, ...changes]) => {
-    const total = (sign: number) => changes.reduce((sum, by) => (by * sign > 0 ? sum + by : sum), 0);
-    return merged! >= Math.max(0, ...changes) + total(-1) && merged! <= Math.min(0, ...changes) + total(1);
-  });
+  return [...counts.values()];
 }
 
 /** Splits a difference into deleted lines, added ones, and changed ones. A changed line has kept a word. */
