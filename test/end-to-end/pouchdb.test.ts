@@ -148,29 +148,37 @@ describe('PouchDB replication', () => {
     expect([...(await contents(bySelector)).keys()]).toEqual(['doc-0028', 'doc-0029']);
   });
 
-  test('pulls the end of a merged side, although that side goes on between the list of changes and their fetch', async () => {
-    const url = `${node.url}/merged`;
-    await fetch(`${url}?strategy=multi-leader&resolver=merge`, { method: 'PUT' });
-    const there = remote(node, 'merged');
-    const bring = (ids: string, fields: object) => {
-      const _revisions = { start: ids.length, ids: [...ids].map((id) => id.repeat(32)) };
-      const _rev = `${ids.length}-${_revisions.ids[0]}`;
-      return there.bulkDocs([{ _id: 'list', _rev, _revisions, ...fields }], { new_edits: false });
-    };
-    await bring('a', {});
-    await bring('ba', { tea: 1 });
-    await bring('ca', { ham: 1 });
-    await waitUntil('the sides are merged', async () => (await there.get('list')).tea === 1);
-    const overtaken: typeof PouchDB.fetch = async (address, options) => {
-      if (address.includes('_bulk_get')) await bring('dba', { tea: 2 });
-      return PouchDB.fetch(address, options);
-    };
-    const phone = local();
-    await phone.replicate.from(new PouchDB(url, { fetch: overtaken }));
-    await phone.replicate.from(there);
-    const list = await phone.get('list', { conflicts: true });
-    expect([list.tea, list.ham, list._conflicts]).toEqual([2, 1, undefined]);
-  });
+  test.each(['continued', 'forgotten'])(
+    'pulls although a merged side is %s between the list of changes and their fetch',
+    async (fate) => {
+      const url = `${node.url}/${fate}`;
+      await fetch(`${url}?strategy=multi-leader&resolver=merge`, { method: 'PUT' });
+      await fetch(`${url}/_revs_limit`, { method: 'PUT', body: '10' });
+      const there = remote(node, fate);
+      const bring = (ids: string, fields: object) => {
+        const _revisions = { start: ids.length, ids: [...ids].map((id) => id.repeat(32)) };
+        const _rev = `${ids.length}-${_revisions.ids[0]}`;
+        return there.bulkDocs([{ _id: 'list', _rev, _revisions, ...fields }], { new_edits: false });
+      };
+      await bring('a', {});
+      await bring('ba', { tea: 1 });
+      await bring('ca', { ham: 1 });
+      await waitUntil('the sides are merged', async () => (await there.get('list')).tea === 1);
+      const edit = async (times: number) => {
+        for (let left = times; left > 0; left--) await there.put({ ...(await there.get('list')), tea: 2 });
+      };
+      if (fate === 'forgotten') await edit(6);
+      const overtaken: typeof PouchDB.fetch = async (address, options) => {
+        if (address.includes('_bulk_get')) await (fate === 'forgotten' ? edit(6) : bring('dba', { tea: 2 }));
+        return PouchDB.fetch(address, options);
+      };
+      const phone = local();
+      await phone.replicate.from(new PouchDB(url, { fetch: overtaken }));
+      await phone.replicate.from(there);
+      const list = await phone.get('list', { conflicts: true });
+      expect([list.tea, list.ham, list._conflicts]).toEqual([2, 1, undefined]);
+    },
+  );
 
   test('syncs live both ways, also across a kill and restart of the node', async () => {
     const own = await harness.startNode();

@@ -4,7 +4,8 @@ import { limits } from '../../config.ts';
 import type { Database } from '../../database/database.ts';
 import type { OpenRevision } from '../../database/model.ts';
 import type { OpenOptions } from '../../database/reading/reads.ts';
-import { parseRevision } from '../../document/graph/revision.ts';
+import { generationOf, parseRevision } from '../../document/graph/revision.ts';
+import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
@@ -124,7 +125,7 @@ async function* lookedUp(reading: Reading, wanted: readonly Wanted[]): AsyncGene
     const missing = namedAndMissing(group);
     await fetchMissing(reading.exchange, reading.database, missing);
     for (const row of group)
-      yield missing.has(row.wanted.id) ? { ...row, found: find(reading, row.wanted) } : row;
+      yield missing.has(row.wanted.id) ? { ...row, found: findAgain(reading, row.wanted) } : row;
     group = [];
     bytes = 0;
   }
@@ -161,6 +162,22 @@ function find(reading: Reading, wanted: Wanted): Found {
     if (error instanceof TercetError && isLost(error)) return { kind: 'refused', error };
     throw error;
   }
+}
+
+/**
+ * A busy document may forget a merged branch (old-branches.ts) after a replicator has listed its end, and PouchDB gives up its whole pull at
+ * a missing revision. The latest form of such a branch is the winner.
+ */
+function findAgain(reading: Reading, wanted: Wanted): Found {
+  const found = find(reading, wanted);
+  const revision = parseRevision(wanted.revision ?? '');
+  const isEnd = reading.latest && revision !== undefined && hasDerivedForm(revision);
+  if (!isEnd || found.kind === 'refused' || !isMissing(found)) return found;
+  const [best] = reading.database.openRevisions(wanted.id, 'all');
+  const winner = best?.kind === 'found' ? best.document.revision : revision;
+  return generationOf(winner) > generationOf(revision)
+    ? find(reading, { ...wanted, revision: winner })
+    : found;
 }
 
 function lookUp(reading: Reading, wanted: Wanted): Found {
