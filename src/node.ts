@@ -66,12 +66,13 @@ import {
 import { clusterRules, editReplicator } from './wiring/cluster.ts';
 import { createDatabases, followPlace, identify, loadDatabases, openStore } from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
+import { embeddedDatabases } from './wiring/embedded-guards.ts';
 import { createNodeApp } from './wiring/http.ts';
 import { linkToPeers } from './wiring/links.ts';
 import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
 import { createSharing } from './wiring/sharing.ts';
 import { addSwitchCopying } from './wiring/switch-copying.ts';
-import { embeddedDatabases, openGuards } from './wiring/wholeness.ts';
+import { openGuards } from './wiring/wholeness.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export {

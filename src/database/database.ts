@@ -261,9 +261,6 @@ export class Database {
    * the outcome is unknown.
    */
   edit(edits: readonly DocumentEdit[], options: WriteOptions = {}): Promise<EditOutcome[]> {
-    // A program in JavaScript can pass a text, which would be stored as other bytes.
-    if (edits.some(({ body }) => !(body instanceof Uint8Array)))
-      return Promise.reject(failure('bad_request', 'The body of an edit must be a Uint8Array.'));
     if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
     return this.gate.pass(() => this.#edit(edits, options));
   }

@@ -46,7 +46,7 @@ export interface Database extends DeprecatedOfDatabase {
   allDocuments(query: AllDocumentsQuery): AsyncIterable<readonly AllDocumentsRow[]>;
   /** The changes feed, in batches. @throws `bad_request` for a `since` that is no token */
   changes(query: ChangesQuery): AsyncIterable<ChangesBatch>;
-  /** Resolves once the edits are durable, with outcomes in their order. @throws `not_leader` at a follower */
+  /** Resolves once the edits are durable, with outcomes in their order. @throws `not_leader` at a follower; `bad_request` for a body that is no JSON object */
   edit(edits: readonly Edit[]): Promise<EditOutcome[]>;
   /** @deprecated The options, and the other fields of an edit, are the engine's. `connect(node)` has options for writes. */
   edit(...all: Parameters<EngineDatabase['edit']>): Promise<EditOutcome[]>;
@@ -63,7 +63,7 @@ interface Edit {
   /** The revision that the edit replaces. Undefined for a new or deleted document. */
   readonly base: Revision | undefined;
   readonly deleted: boolean;
-  /** A JSON object in UTF-8, with sorted names and without spaces, `_id` or `_rev`. The node does not check it. */
+  /** A JSON object in UTF-8, without `_id` or `_rev`. The node stores it with sorted names and without spaces. */
   readonly body: Uint8Array;
   /** The attachments of `base` that the new revision keeps. */
   readonly attachments: readonly KeptAttachment[];

@@ -9,7 +9,7 @@ import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { appliedKeyOf } from '../store/keys.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
-import { embeddedDatabases } from './wholeness.ts';
+import { embeddedDatabases } from './embedded-guards.ts';
 
 test('the replica of a region answers only when the documents of the own one were brought into it', async () => {
   const store = createMemoryStore();

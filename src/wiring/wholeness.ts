@@ -29,32 +29,3 @@ export async function openGuards(context: GuardsContext) {
   const moving = new MovingReplicas(databases);
   return { drops, keepsDropped, moving, wholeness: new NodeWholeness({ ...context, drops, moving }) };
 }
-
-/** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
-export function embeddedDatabases(
-  databases: Databases,
-  wholeness: NodeWholeness,
-  onListenerError: (error: unknown) => void,
-): Databases {
-  const get: Databases['get'] = (name) => {
-    wholeness.requireReadable(name);
-    return databases.get(name);
-  };
-  // Listeners run within a commit, so an error of theirs would make a stored write look failed.
-  const onUpdate: Databases['onUpdate'] = (listener) =>
-    databases.onUpdate((update) => {
-      try {
-        listener(update);
-      } catch (error) {
-        onListenerError(error);
-      }
-    });
-  const own = new Map<string | symbol, unknown>(Object.entries({ get, onUpdate }));
-  return new Proxy(databases, {
-    get(target, key) {
-      const member: unknown = own.get(key) ?? Reflect.get(target, key);
-      // Methods reach private fields, which a proxy does not have.
-      return typeof member === 'function' ? member.bind(target) : member;
-    },
-  });
-}

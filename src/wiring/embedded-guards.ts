@@ -1,0 +1,70 @@
+/** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
+
+import type { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
+import type { Database } from '../database/database.ts';
+import type { Databases } from '../database/databases.ts';
+import type { DocumentEdit } from '../database/model.ts';
+import { canonicalJson } from '../document/json/canonical-json.ts';
+import { JsonFault } from '../document/json/json-reader.ts';
+import { readJsonText } from '../document/json/json-text.ts';
+import { isJsonObject } from '../document/json/json-values.ts';
+import { EncodingFault } from '../document/text/text-encoding.ts';
+import { failure } from '../errors.ts';
+
+/** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
+export function embeddedDatabases(
+  databases: Databases,
+  wholeness: NodeWholeness,
+  onListenerError: (error: unknown) => void,
+): Databases {
+  return withMembers(databases, {
+    create: async (...all) => guarded(await databases.create(...all)),
+    get(name) {
+      wholeness.requireReadable(name);
+      return guarded(databases.get(name));
+    },
+    // Listeners run within a commit, so an error of theirs would make a stored write look failed.
+    onUpdate: (listener) =>
+      databases.onUpdate((update) => {
+        try {
+          listener(update);
+        } catch (error) {
+          onListenerError(error);
+        }
+      }),
+  });
+}
+
+/** A program may compare databases, or use them as keys. */
+const guards = new WeakMap<Database, Database>();
+
+function guarded(database: Database): Database {
+  const edit: Database['edit'] = async (edits, options) => database.edit(edits.map(withCleanBody), options);
+  if (!guards.has(database)) guards.set(database, withMembers(database, { edit }));
+  return guards.get(database)!;
+}
+
+/** Answers are made of the stored bytes without a look at them, so even a line end in a body would break an answer. */
+function withCleanBody(edit: DocumentEdit): DocumentEdit {
+  const refusal = (fault: string) =>
+    failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
+  if (!(edit.body instanceof Uint8Array)) throw refusal('must be a Uint8Array.');
+  try {
+    const value = edit.body.length === 0 ? {} : readJsonText(edit.body);
+    if (!isJsonObject(value)) throw refusal('must be a JSON object.');
+    return { ...edit, body: Buffer.from(canonicalJson(value, Number.MAX_SAFE_INTEGER)) };
+  } catch (error) {
+    const isOfBody = error instanceof JsonFault || error instanceof EncodingFault;
+    throw isOfBody ? refusal(`is not JSON: ${error.message}`) : error;
+  }
+}
+
+function withMembers<Engine extends object>(engine: Engine, own: Partial<Engine>): Engine {
+  return new Proxy(engine, {
+    get(_, key) {
+      const member: unknown = Reflect.get(Object.hasOwn(own, key) ? own : engine, key);
+      // Methods reach private fields, which a proxy does not have.
+      return typeof member === 'function' ? member.bind(engine) : member;
+    },
+  });
+}
