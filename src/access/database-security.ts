@@ -11,7 +11,7 @@
  */
 
 import type { SecurityObject } from '../database/model.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type Subcode, type TercetError } from '../errors.ts';
 import type { Principal } from '../services/services.ts';
 import { type Person, type Right, rights } from '../services/sharing.ts';
 
@@ -22,7 +22,8 @@ const nobody: Group = { names: [], roles: [] };
 
 /** @throws TercetError `unauthorized`, as CouchDB does, even for a user who has signed in */
 export function requireAdmin(principal: Person): void {
-  if (!principal.isAdmin) throw failure('unauthorized', 'You are not a server admin.');
+  if (!principal.isAdmin)
+    throw failure('unauthorized', 'You are not a server admin.', { subcode: 'not_admin' });
 }
 
 /** @throws TercetError `unauthorized` for anonymous requests, `forbidden` for others */
@@ -37,6 +38,7 @@ export function requireDatabaseReader(principal: Principal, security: SecurityOb
   if (isDatabaseMember(principal, security) || isDatabaseReader(principal, security)) return;
   throw refusal(
     principal,
+    'no_access',
     'You are not authorized to access this db.',
     'You are not allowed to access this db.',
   );
@@ -45,7 +47,7 @@ export function requireDatabaseReader(principal: Principal, security: SecurityOb
 /** @throws TercetError `unauthorized` for anonymous requests, `forbidden` for others */
 export function requireDatabaseAdmin(principal: Principal, security: SecurityObject): void {
   const reason = 'You are not a db or server admin.';
-  if (!isDatabaseAdmin(principal, security)) throw refusal(principal, reason, reason);
+  if (!isDatabaseAdmin(principal, security)) throw refusal(principal, 'not_admin', reason, reason);
 }
 
 export function isDatabaseMember(principal: Principal, security: SecurityObject): boolean {
@@ -66,7 +68,7 @@ export function isPublic({ members }: SecurityObject): boolean {
 }
 
 export function onlyReads(): TercetError {
-  return failure('forbidden', 'You may read this db, but not write to it.');
+  return failure('forbidden', 'You may read this db, but not write to it.', { subcode: 'read_only' });
 }
 
 export function rightOf(person: Person, security: SecurityObject): Right {
@@ -120,6 +122,8 @@ function belongs({ name, roles }: Named, group: Group): boolean {
   );
 }
 
-function refusal(principal: Principal, toAnonymous: string, toKnown: string): TercetError {
-  return principal.name === undefined ? failure('unauthorized', toAnonymous) : failure('forbidden', toKnown);
+function refusal(principal: Principal, subcode: Subcode, toAnonymous: string, toKnown: string): TercetError {
+  return principal.name === undefined
+    ? failure('unauthorized', toAnonymous, { subcode })
+    : failure('forbidden', toKnown, { subcode });
 }

@@ -53,9 +53,13 @@ export function editorTokens(
         !timingSafeEqual(wanted, Buffer.from(signature, 'base64url')) ||
         (!isPerson && account === undefined)
       )
-        throw failure('unauthorized', 'The token is not valid for this document.');
+        throw failure('unauthorized', 'The token is not valid for this document.', {
+          subcode: 'invalid_token',
+        });
       if (clock.now() >= Number.parseInt(end, 36))
-        throw failure('unauthorized', 'The token has expired: ask for a new one.');
+        throw failure('unauthorized', 'The token has expired: ask for a new one.', {
+          subcode: 'invalid_token',
+        });
       // Nodes tell each other how a user signed in, and every release knows a session by this word.
       if (account !== undefined) return principalOf(account, 'cookie');
       return tokenPrincipal(...(JSON.parse(who) as Parameters<typeof tokenPrincipal>));

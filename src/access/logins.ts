@@ -95,7 +95,7 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
 }
 
 function wrongLogin(): TercetError {
-  return failure('unauthorized', 'Name or password is incorrect.');
+  return failure('unauthorized', 'Name or password is incorrect.', { subcode: 'wrong_password' });
 }
 
 function lockedOut(waitMs: number): TercetError {

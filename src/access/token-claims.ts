@@ -29,7 +29,7 @@ export interface Claimed {
 }
 
 export function badToken(reason: string): TercetError {
-  return failure('unauthorized', `The token is not valid: ${reason}.`);
+  return failure('unauthorized', `The token is not valid: ${reason}.`, { subcode: 'invalid_token' });
 }
 
 /** For a claim that names no person. Anybody can send one of any length. */

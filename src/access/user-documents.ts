@@ -118,7 +118,9 @@ async function requireOldPassword(
   } catch (error) {
     // An app takes a 401 for the end of its session.
     const isWrong = error instanceof TercetError && error.code === 'unauthorized';
-    throw isWrong ? failure('forbidden', 'The old password is incorrect.') : error;
+    throw isWrong
+      ? failure('forbidden', 'The old password is incorrect.', { subcode: 'wrong_password' })
+      : error;
   }
 }
 

@@ -146,8 +146,8 @@ async function replicate(
   principal: Principal,
 ): Promise<ReplicateAnswer> {
   if (!principal.isAdmin) {
-    if (principal.name === undefined) throw failure('unauthorized', 'You are not a server admin.');
-    throw failure('forbidden', 'You are not a server admin.');
+    const code = principal.name === undefined ? 'unauthorized' : 'forbidden';
+    throw failure(code, 'You are not a server admin.', { subcode: 'not_admin' });
   }
   if (isJsonObject(value) && value.cancel !== undefined && value.cancel !== false)
     return cancel(scheduler, streamed, value);

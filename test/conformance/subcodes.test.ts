@@ -5,6 +5,7 @@ import { replaceNode } from '../../src/cli/node-changes.ts';
 import { runningNode } from '../../src/cli/running-node.ts';
 import { connect } from '../../src/client/client.ts';
 import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
+import { openTestCluster, testProvider } from '../../src/testing.ts';
 import { serve } from '../client/faulty-line.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -31,6 +32,41 @@ describe('a node', () => {
       { error, reason: expect.stringMatching(reason) },
       subcode,
     ]);
+  });
+
+  it('names the right or the credential that a request lacks', async ({ onTestFinished }) => {
+    const { providers } = testProvider();
+    const { close, urls } = await openTestCluster({ nodes: 1, admins: { admin: 'secret' }, providers });
+    onTestFinished(close);
+    const as = (name: string, password = 'secret') => `Basic ${btoa(`${name}:${password}`)}`;
+    const put = async (authorization: string, path: string, body = {}) => {
+      const { headers, status } = await fetch(urls[0] + path, {
+        method: 'PUT',
+        headers: { authorization, 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      });
+      return [status, headers.get('tercet-subcode')];
+    };
+    for (const name of ['anna', 'ben', 'kim'])
+      await put(as('admin'), `/_users/org.couchdb.user:${name}`, {
+        name,
+        password: 'secret',
+        roles: [],
+        type: 'user',
+      });
+    await put(as('admin'), '/notes');
+    await put(as('admin'), '/notes/_security', {
+      members: { names: ['anna'] },
+      tercet_readers: { names: ['ben'] },
+    });
+
+    expect(await put(as('anna'), '/notes/a')).toEqual([201, null]);
+    expect(await put(as('ben'), '/notes/b')).toEqual([403, 'read_only']);
+    expect(await put(as('kim'), '/notes/b')).toEqual([403, 'no_access']);
+    expect(await put(as('anna'), '/notes/_design/b')).toEqual([403, 'not_admin']);
+    expect(await put(as('anna'), '/more')).toEqual([401, 'not_admin']);
+    expect(await put(as('anna', 'guess'), '/notes/b')).toEqual([401, 'wrong_password']);
+    expect(await put('Bearer a.b.c', '/notes/b')).toEqual([401, 'invalid_token']);
   });
 
   it('refuses the vote to a learner that lags', async () => {

@@ -64,7 +64,7 @@ function refuseWithoutMaker({ principal, services: { sharing } }: Exchange, name
   const prefix = sharing.prefixMeantBy(name, principal.name);
   if (prefix === undefined) return;
   const remedy = `Your databases of this template are named ${prefix}{id}, as newDatabase() does it.`;
-  throw failure('unauthorized', `You are not a server admin. ${remedy}`);
+  throw failure('unauthorized', `You are not a server admin. ${remedy}`, { subcode: 'not_admin' });
 }
 
 /** Whether the sender is no server admin, and may ask nevertheless. @throws TercetError `unauthorized` for all others who are none */
