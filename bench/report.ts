@@ -106,9 +106,9 @@ export function formatReport({
 }
 
 /** Only what was measured in full is worth keeping in the repository; .gitignore leaves the others out. */
-function suffixOf({ fullSize, isComplete }: Settings): string {
+function suffixOf({ fullSize, isComplete, parts }: Settings): string {
   if (!fullSize) return '-quick';
-  return isComplete ? '' : '-partial';
+  return isComplete ? '' : `-${parts[0]}-partial`;
 }
 
 /** Writes the report beside the earlier ones; gives its path. */
