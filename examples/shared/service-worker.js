@@ -1,9 +1,18 @@
 // The build writes `app`, `version` and `files` above these lines.
 /* global app, version, files */
 const cacheName = `${app} ${version}`;
+const folders = ['./', '../assets/'].map((folder) => new URL(folder, location.href).href);
 
 self.addEventListener('install', (event) => {
-  event.waitUntil(keepFiles().then(() => self.skipWaiting()));
+  // Chromium replaces a worker only when it is idle. So requests to the nodes must not wake it, or a syncing app keeps its old version.
+  const routed = event.addRoutes?.([
+    ...folders.map((folder) => ({
+      condition: { urlPattern: new URLPattern('*', folder) },
+      source: 'fetch-event',
+    })),
+    { condition: { urlPattern: new URLPattern({}) }, source: 'network' },
+  ]);
+  event.waitUntil(Promise.all([routed, keepFiles()]).then(() => self.skipWaiting()));
 });
 
 async function keepFiles() {
@@ -23,11 +32,9 @@ async function removeOldFiles() {
   await Promise.all(old.slice(0, -1).map((name) => caches.delete(name)));
 }
 
-const folders = ['./', '../assets/'].map((folder) => new URL(folder, location.href).href);
-
 self.addEventListener('fetch', (event) => {
   const { method, url } = event.request;
-  // Requests to the nodes go past this worker.
+  // A browser without `addRoutes` brings the requests to the nodes here too.
   if (method === 'GET' && folders.some((folder) => url.startsWith(folder))) {
     event.respondWith(answer(event.request));
   }

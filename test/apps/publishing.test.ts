@@ -89,7 +89,7 @@ test('the start page invites a phone, which signs up and writes in all apps with
   }
 }, 60_000);
 
-test('a new version reaches a browser that caches the old page, and starts offline', async () => {
+test('a new version reaches a busy app in a browser that caches the old page, and starts offline', async () => {
   let version = 'first';
   const server = createServer(async (request, response) => {
     const file = await fetch(stage.url + request.url);
@@ -109,14 +109,18 @@ test('a new version reaches a browser that caches the old page, and starts offli
   const page = await stage.open({ viewport: phone, serviceWorkers: 'allow' });
   await page.goto(`http://127.0.0.1:${port}/calendar/`);
   await page.waitForFunction('navigator.serviceWorker.controller');
-  version = 'second';
+  // A Chromium that has just started holds every look for a new version back, until a page has come to rest.
+  await page.evaluate(
+    'navigator.serviceWorker.ready.then((registration) => registration.update()).then(Boolean)',
+  );
   const reload = page.getByRole('button', { name: 'Reload' });
-  // The app's first look for a new version may still be on its way, and the browser joins a second one to it.
-  await expect
-    .poll(() =>
-      page.evaluate("document.dispatchEvent(new Event('visibilitychange'))").then(() => reload.isVisible()),
-    )
-    .toBe(true);
+  expect(await reload.isVisible()).toBe(false);
+  await page.evaluate(
+    `void (function ask() { fetch('${stage.nodeUrl}/_up').then(() => setTimeout(ask, 5), console.info); })()`,
+  );
+  version = 'second';
+  await page.evaluate("document.dispatchEvent(new Event('visibilitychange'))");
+  await reload.waitFor();
   server.close().closeAllConnections();
   await reload.click();
   await page.locator('#second').getByRole('button', { name: 'New event' }).waitFor();
