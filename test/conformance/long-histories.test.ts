@@ -52,6 +52,29 @@ it.each(['single-leader', 'multi-leader', 'leaderless'])(
   30_000,
 );
 
+it.each(['single-leader', 'multi-leader', 'leaderless'])(
+  'no user of a %s database can use up the generations of a document',
+  async (strategy) => {
+    const send = await openDatabase(`/generations-${strategy}`, strategy);
+    const bring = async (start: number, ...ids: string[]) =>
+      (
+        await send('POST', '_bulk_docs', {
+          new_edits: false,
+          docs: [{ _id: 'a', _revisions: { start, ids } }],
+        })
+      ).json;
+    const highest = 10 ** 15 + limits.documentRevisionsMax;
+    for (const start of [Number.MAX_SAFE_INTEGER, highest + 1])
+      expect(await bring(start, 'a')).toMatchObject([
+        { error: 'forbidden', reason: expect.stringContaining('generation') },
+      ]);
+    expect(await bring(highest, 'a')).toEqual([]);
+    // Honest writers go on from there, offline and online.
+    expect(await bring(highest + 2, 'c', 'b', 'a')).toEqual([]);
+    expect((await send('PUT', 'a', { _rev: `${highest + 2}-c` })).status).toBe(201);
+  },
+);
+
 it('refuses a transaction that writes too many long histories, but not one that reads them', async () => {
   const send = await openDatabase('/accounts', 'single-leader');
   const ids = ['x', 'y', 'z'];

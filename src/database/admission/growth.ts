@@ -7,11 +7,18 @@
 
 import { limits } from '../../config.ts';
 import { stem } from '../../document/graph/graph-trimming.ts';
+import { generationOf } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { isJsonObject, namesInOrder } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import type { DocumentEdit, JudgedWrite } from '../model.ts';
 import type { Head } from '../storage/records.ts';
+
+/**
+ * A revision of the last generation can have no child, so nobody could edit or delete its document. Beyond this generation a document
+ * advances only in steps, of which it would need hundreds of billions.
+ */
+const freeGenerations = 10 ** 15;
 
 /** A document that is too large already can still be changed in ways that do not make it larger. */
 export function refusalOfGraph(
@@ -20,7 +27,11 @@ export function refusalOfGraph(
   grown: RevisionGraph,
   { revisionsLimit }: { readonly revisionsLimit: number },
 ): TercetError | undefined {
-  if (author?.isAdmin !== false || sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
+  if (author?.isAdmin !== false) return undefined;
+  const reach = Math.max(freeGenerations, head ? topOf(head.graph) : 0) + limits.documentRevisionsMax;
+  if (topOf(grown) > reach)
+    return failure('forbidden', `Only a server admin can give this document a generation above ${reach}.`);
+  if (sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
   const allowed = Math.max(limits.documentRevisionsMax, head === undefined ? 0 : sizeOf(head.graph));
   return sizeOf(stem(grown, revisionsLimit)) > allowed ? tooManyRevisions() : undefined;
 }
@@ -61,6 +72,10 @@ function tooManyRevisions(): TercetError {
 function tooManyAttachments(): TercetError {
   const reason = `Only a server admin can give a document more than ${limits.documentAttachmentsMax} attachments (documentAttachmentsMax).`;
   return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
+}
+
+function topOf({ nodes: [newest] }: RevisionGraph): number {
+  return newest === undefined ? 0 : generationOf(newest.revision);
 }
 
 /** Each further parent of a merge counts like a revision, because clients see a tombstone for it. */
