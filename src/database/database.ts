@@ -32,7 +32,14 @@ import {
 } from './conflicts/explained-conflict.ts';
 import { SiblingSettler } from './conflicts/sibling-settler.ts';
 import type { DatabaseContext } from './context.ts';
-import { CommitSignal, changes, pendingAfter, readBuckets, startOf } from './feed/changes.ts';
+import {
+  type ComingCommit,
+  CommitSignal,
+  changes,
+  pendingAfter,
+  readBuckets,
+  startOf,
+} from './feed/changes.ts';
 import { FeedChapters } from './feed/feed-chapters.ts';
 import { type FeedPast, readPast } from './feed/feed-past.ts';
 import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './feed/index-feed.ts';
@@ -135,8 +142,8 @@ export class Database {
   #siblingsRule: string | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, Position & { readonly entry: number }> | undefined;
-  /** The end of the feed with the turn that is on its way to the disk. */
-  #comingPlace: number | undefined;
+  /** The turn that is on its way to the disk. */
+  #coming: ComingCommit | undefined;
   #counters: Counters;
   #designChanges = 0;
   #applySettings: ApplySettings & DatabaseSettings;
@@ -396,6 +403,7 @@ export class Database {
       keys,
       store,
       position: () => this.#position(),
+      uncounted: () => this.#uncounted(),
       positionAt: (place: number) => this.#positionAt(place),
       buckets: this.#buckets,
       otherFeeds: this.#otherFeeds,
@@ -501,13 +509,15 @@ export class Database {
 
   /** The mark of everything that can be read now. Writes can be read a moment before they are counted. */
   visibleMark(): FeedMark {
-    const coming = this.#comingPlace;
-    const through = coming !== undefined && mayShowPlace(this.#context, coming) ? coming : this.place;
-    return { kind: 'place', feed: this.incarnation, through };
+    return { kind: 'place', feed: this.incarnation, through: this.#uncounted()?.place ?? this.place };
+  }
+
+  #uncounted(): ComingCommit | undefined {
+    return this.#coming && mayShowPlace(this.#context, this.#coming.place) ? this.#coming : undefined;
   }
 
   mayHaveChangedSince(id: string, place: number): boolean {
-    return (this.#comingPlace ?? this.place) > place && mayShowChange(this.#context, id, place);
+    return (this.#coming?.place ?? this.place) > place && mayShowChange(this.#context, id, place);
   }
 
   /** The last entry of a log that has changed this replica. */
@@ -1015,11 +1025,12 @@ export class Database {
     const changed = result.counters.lastSequence !== lastSequence;
     const chapter = changed ? this.#chapters.next(lastSequence) : undefined;
     const operations = chapter ? [...result.operations, chapter.operation] : result.operations;
-    if (changed) this.#comingPlace = result.counters.lastSequence;
+    const stored = this.#context.store.commit(operations, options);
+    if (changed) this.#coming = { place: result.counters.lastSequence, stored };
     try {
-      await this.#context.store.commit(operations, options);
+      await stored;
     } finally {
-      this.#comingPlace = undefined;
+      this.#coming = undefined;
     }
     if (result.settings !== undefined) this.#adopt(decodeSettings(result.settings));
     chapter?.begin();

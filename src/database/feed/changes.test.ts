@@ -78,6 +78,55 @@ describe('The changes feed', () => {
     expect(rows.map(({ sequence }) => sequence.includes(other))).toEqual([false, false, false, true]);
   });
 
+  describe.each<[string, Partial<ChangesQuery>]>([
+    ['no option', {}],
+    ['documents', { includeDocuments: true }],
+    ['conflicts', { includeDocuments: true, conflicts: true, descending: true }],
+    ['a selector', { filter: { kind: 'matcher', matches: () => true } }],
+    ['a function', { filter: { kind: 'function', passes: async (documents) => documents.map(() => true) } }],
+  ])('with %s lists every document', (_, query) => {
+    it('when a change can be read already and is not counted yet', async () => {
+      const store = createMemoryStore();
+      const database = await openTestDatabase(store);
+      const first = await write(database, 'a', {});
+      const { commit } = store;
+      let reading: ReturnType<typeof read> | undefined;
+      store.commit = async (...work) => {
+        await commit.apply(store, work);
+        reading ??= read(database, query);
+        await new Promise(setImmediate);
+      };
+      const second = await write(database, 'a', { n: 1 }, first);
+      expect((await reading)?.rows).toMatchObject([
+        { id: 'a', revisions: [second], sequence: database.currentSequence() },
+      ]);
+    });
+
+    it.each(['kept', 'compacted'])(
+      'when one changes during the read, and its old content is %s',
+      async (fate) => {
+        const store = createMemoryStore();
+        const database = await openTestDatabase(store);
+        const first = await write(database, 'a', {});
+        await database.edit(Array.from({ length: 70 }, (_, n) => edit(`doc-${n}`, {})));
+        const scan = store.scan.bind(store);
+        let second = first;
+        vi.spyOn(store, 'scan').mockImplementationOnce(async function* (...given) {
+          const chunks = scan(...given);
+          second = await write(database, 'a', { n: 1 }, first);
+          if (fate === 'compacted') database.compact();
+          await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
+          yield* chunks;
+        });
+        const { lastSequence, rows } = await read(database, query);
+        expect(rows).toHaveLength(71);
+        const shown = rows.find(({ id }) => id === 'a')?.document?.revision;
+        expect(shown).toBe(query.includeDocuments && (fate === 'kept' ? first : second));
+        expect((await read(database, { since: lastSequence })).rows.at(-1)?.revisions).toEqual([second]);
+      },
+    );
+  });
+
   it('goes on after any token it gave, and counts what is pending', async () => {
     const database = await filled(700);
     let since = '0';

@@ -1,8 +1,9 @@
 /**
  * The changes feed. It reads the by-sequence index in order. A live feed then continues with every new commit.
  *
- * Each row shows a document's latest change. The document may change again after the index was read and before the
- * document is read. The row is then left out, because the document comes again later, at its new place.
+ * Each row shows a document's latest change at one moment, and no document of that moment is missing. The document may change again
+ * before its content is read. A live feed then leaves the row out, because the document comes again at its new place. A feed that
+ * ends shows the document as it was.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
@@ -19,10 +20,10 @@ import {
 import { inNextSlice, type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import { keyKinds, numberOf } from '../../store/keys.ts';
-import type { Entry, KeyRange } from '../../store/store.ts';
+import type { Entry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
 import type { ReadContext } from '../reading/reads.ts';
-import { headOf, openRevisions, readLeaf, withConflicts } from '../reading/reads.ts';
+import { endScan, headOf, openRevisions, readLeaf, readReplaced, withConflicts } from '../reading/reads.ts';
 import type { ChangeRecord } from '../storage/records.ts';
 import { decodeChange } from '../storage/records.ts';
 import { BUCKET_SPAN } from '../writing/turn.ts';
@@ -41,12 +42,20 @@ const sharedChunkBytes = 16_384;
 export interface ChangesContext extends ReadContext {
   /** The position of the newest committed change. */
   readonly position: () => Position;
+  /** A commit that the store shows already, although {@link position} does not count it yet. */
+  readonly uncounted: () => ComingCommit | undefined;
   /** The position of a place in the form for readers. */
   readonly positionAt: (place: number) => Position;
   readonly buckets: ReadonlyMap<number, number>;
   /** Absent in a single-leader database, whose replicas count alike. */
   readonly otherFeeds: OtherFeeds | undefined;
   readonly commits: Pick<CommitSignal, 'mustGoOn' | 'next'>;
+}
+
+export interface ComingCommit {
+  /** The place of its last change. */
+  readonly place: number;
+  readonly stored: Promise<void>;
 }
 
 /** The start of a feed for a reader that gives `since`. */
@@ -102,6 +111,12 @@ export async function* changes(
 type Matches = Extract<ChangesFilter, { readonly kind: 'matcher' }>['matches'];
 type FilterFunction = Extract<ChangesFilter, { readonly kind: 'function' }>['passes'];
 
+type Chunks = Iterable<readonly Entry[]> | AsyncIterable<readonly Entry[]>;
+
+async function release(chunks: Chunks): Promise<void> {
+  if (Symbol.asyncIterator in chunks) await endScan(chunks);
+}
+
 /** A row whose leaves the filter function has not judged yet. */
 interface Candidate {
   readonly place: number;
@@ -128,23 +143,23 @@ class FeedReader {
 
   /** Gives all committed changes, and then an empty batch that tells the feed's position. */
   async *catchUp(): AsyncIterable<ChangesBatch> {
-    const { keys, store } = this.#context;
-    const end = this.#context.position().place;
+    let end = this.#context.position().place;
     const descending = this.#query.descending === true;
-    const from = keys.ofNumber(keyKinds.sequence, this.place + 1);
-    const range: KeyRange = keys.range(keyKinds.sequence, from, keys.ofNumber(keyKinds.sequence, end + 1));
     if (this.#left > 0 && this.place < end) {
-      // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
-      const mayRush = !descending && this.#query.includeDocuments !== true;
-      const isNear = mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left);
-      const isShared = this.#query.tenant !== undefined;
-      const chunks = isNear
-        ? [this.#entriesUpTo(end)]
-        : store.scan(range, {
-            reverse: descending,
-            ...this.#scanLimit(),
-            ...(isShared && { chunkBytes: sharedChunkBytes }),
-          });
+      let chunks = this.#chunksUpTo(end);
+      // Such a commit has moved its documents behind `end`. The next one cannot begin before this step ends, so a second look is exact.
+      const commit = this.#context.uncounted();
+      if (commit !== undefined) {
+        const released = release(chunks);
+        end = commit.place;
+        chunks = this.#chunksUpTo(end);
+        // Only counted places have tokens. The writer hears of a failed commit, and the second look meets the faults of the first.
+        await Promise.allSettled([commit.stored, released]);
+        if (this.#context.position().place < end) {
+          await release(chunks);
+          return yield* this.catchUp();
+        }
+      }
       for await (const entries of chunks) {
         const { filter } = this.#query;
         const batches =
@@ -162,6 +177,20 @@ class FeedReader {
     // A descending feed cannot be continued, so nothing is pending.
     const pending = descending ? 0 : await pendingAfter(this.#context, this.place);
     yield this.#batch([], pending);
+  }
+
+  #chunksUpTo(end: number): Chunks {
+    const { keys, store } = this.#context;
+    const { descending = false, includeDocuments, tenant } = this.#query;
+    // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
+    const mayRush = !descending && includeDocuments !== true;
+    if (mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left)) return [this.#entriesUpTo(end)];
+    const keyAfter = (place: number) => keys.ofNumber(keyKinds.sequence, place + 1);
+    return store.scan(keys.range(keyKinds.sequence, keyAfter(this.place), keyAfter(end)), {
+      reverse: descending,
+      ...this.#scanLimit(),
+      ...(tenant !== undefined && { chunkBytes: sharedChunkBytes }),
+    });
   }
 
   #entriesUpTo(end: number): readonly Entry[] {
@@ -248,11 +277,12 @@ class FeedReader {
     return rows;
   }
 
-  /** Empty when the document has changed since: then it comes again later in the feed. */
   #leafDocuments(record: ChangeRecord): readonly DocumentRevision[] {
     const { id, winner } = record;
-    const leaves = this.#query.style === 'all_docs' ? this.#leaves(record) : [winner];
-    if (readLeaf(this.#context, id, winner) === undefined) return [];
+    const shown = this.#document(id, winner)?.revision;
+    if (shown === undefined) return [];
+    const leaves =
+      this.#query.style === 'all_docs' ? [...new Set([shown, ...this.#leaves(record)])] : [shown];
     const opened = [...openRevisions(this.#context, id, leaves, { path: true })];
     return opened.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
   }
@@ -278,6 +308,12 @@ class FeedReader {
   }
 
   #document(id: string, winner: Revision): DocumentRevision | undefined {
+    const { conflicts = false, live } = this.#query;
+    const document = this.#unchanged(id, winner);
+    return document ?? (live === true ? undefined : readReplaced(this.#context, id, winner, { conflicts }));
+  }
+
+  #unchanged(id: string, winner: Revision): DocumentRevision | undefined {
     if (this.#query.conflicts !== true) return readLeaf(this.#context, id, winner);
     const record = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
     const document = record === undefined ? undefined : withConflicts(this.#context, record, id);

@@ -4,9 +4,7 @@
  *
  *     index: place 40, 2 purged ─► feed ─► purged since: b │ changed since: c, d, … ─► index: place 90, 3 purged
  *
- * The changes feed for clients leaves out a document that changes while the feed is read, because the document comes
- * again later. An index must not do that: a query would miss a document that existed all the time. So this feed shows
- * the document as it was.
+ * A document that changes while the feed is read is shown as it was. Otherwise a query would miss a document that existed all the time.
  *
  * 1. The feed has everything that was committed before the call.
  * 2. The feed names only places that the database has counted, so the next feed can continue from there.
@@ -15,7 +13,7 @@
 import { type Chapter, chapterAt, isWithin } from '../../replication/chapters.ts';
 import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
-import { endScan, type ReadContext, readDocument, readWinner } from '../reading/reads.ts';
+import { endScan, type ReadContext, readDocument, readReplaced, readWinner } from '../reading/reads.ts';
 import { type ChangeRecord, decodeChange, decodeHeadSummary } from '../storage/records.ts';
 import { readVanished, vanishedSince } from './vanished.ts';
 
@@ -106,9 +104,8 @@ function documentOf(context: ReadContext, { deleted, id, leaves, winner }: Chang
     const record = context.store.get(context.keys.ofText(keyKinds.head, id));
     if (record !== undefined && decodeHeadSummary(record).winner === winner) return readWinner(record, id);
   }
-  const then = readDocument(context, id, { revision: winner, conflicts: true });
-  // A compaction may have removed the content of a revision that was replaced since.
-  return then.kind === 'found' ? then.document : documentNow(context, id);
+  const then = readReplaced(context, id, winner, { conflicts: true });
+  return then?.deleted === false ? then : undefined;
 }
 
 function documentNow(context: ReadContext, id: string): DocumentRevision | undefined {

@@ -99,6 +99,19 @@ export function readLeaf(
   return readWinner(record, id);
 }
 
+/** A former winner, deleted or not. The present one stands in when a compaction has removed its content. */
+export function readReplaced(
+  context: DocumentContext,
+  id: string,
+  revision: Revision,
+  options: Pick<ReadOptions, 'conflicts'>,
+): DocumentRevision | undefined {
+  const head = headOf(context, id);
+  if (head === undefined) return undefined;
+  const body = bodyOf(context, head, revision);
+  return describe(context, head, body ? revision : head.winner, body ?? head, options);
+}
+
 export function withConflicts(context: DocumentContext, record: Uint8Array, id: string): DocumentRevision {
   const head = decodeHead(id, record);
   return describe(context, head, head.winner, head, { conflicts: true });
