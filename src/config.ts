@@ -159,7 +159,7 @@ export const adjustableLimits = [
 export const leaderWaitMs = 5_000;
 
 /** Deeper JSON would overflow the stack of the functions that walk through it, whatever an operator allows. */
-const settableDepthMax = 1_000;
+export const settableDepthMax = 1_000;
 
 export type AdjustableLimits = { readonly [Name in (typeof adjustableLimits)[number]]: number };
 

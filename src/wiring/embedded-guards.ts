@@ -1,13 +1,16 @@
 /** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
 
 import type { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
+import { settableDepthMax } from '../config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
+import { bodyNames } from '../document/document.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { JsonFault } from '../document/json/json-reader.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
+import { isNestedDeeper } from '../document/json/nesting.ts';
 import { EncodingFault } from '../document/text/text-encoding.ts';
 import { failure } from '../errors.ts';
 
@@ -49,10 +52,15 @@ function withCleanBody(edit: DocumentEdit): DocumentEdit {
   const refusal = (fault: string) =>
     failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
   if (!(edit.body instanceof Uint8Array)) throw refusal('must be a Uint8Array.');
+  if (isNestedDeeper(edit.body, settableDepthMax)) throw refusal('is nested too deeply.');
   try {
-    const value = edit.body.length === 0 ? {} : readJsonText(edit.body);
+    // A deletion needs no body.
+    const value = edit.deleted && edit.body.length === 0 ? {} : readJsonText(edit.body);
     if (!isJsonObject(value)) throw refusal('must be a JSON object.');
-    return { ...edit, body: Buffer.from(canonicalJson(value, Number.MAX_SAFE_INTEGER)) };
+    const { _id, _rev, ...members } = value;
+    if (bodyNames(members).length < Object.keys(members).length)
+      throw refusal('has a name that begins with an underscore.');
+    return { ...edit, body: Buffer.from(canonicalJson(members, settableDepthMax)) };
   } catch (error) {
     const isOfBody = error instanceof JsonFault || error instanceof EncodingFault;
     throw isOfBody ? refusal(`is not JSON: ${error.message}`) : error;

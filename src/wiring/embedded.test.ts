@@ -35,6 +35,7 @@ it('a program makes, writes, reads, follows and deletes a database of its own', 
 
 it.each([
   ['{}\n', ''],
+  ['{"_id":"b","n":1,"_rev":"9-a"}', ',"n":1'],
   ['\uFEFF{\r\n  "n": 12345678901234567890\r\n}', ',"n":12345678901234567890'],
 ])('stores the body %j like a clean one', async (body, members) => {
   const { databases, fetch } = await openAlone();
@@ -43,20 +44,23 @@ it.each([
   expect((await answer.text()).trim()).toBe(`{"_id":"a","_rev":${answer.headers.get('etag')}${members}}`);
 });
 
-it.each(['[]', '{"n":', '{"n":"\xff"}'])(
-  'refuses the body %j, and stores no edit beside it',
-  async (body) => {
-    const { databases } = await openAlone();
-    const notes = await databases.create('notes');
-    expect(databases.get('notes')).toBe(notes);
-    const edits = [edit, { ...edit, id: 'b', body: Buffer.from(body, 'latin1') }];
-    await expect(notes.edit(edits)).rejects.toMatchObject({
-      code: 'bad_request',
-      reason: expect.stringContaining('"b"'),
-    });
-    expect(notes.read('a')).toEqual({ kind: 'missing' });
-  },
-);
+it.each([
+  '[]',
+  '{"n":',
+  '{"_deleted":true}',
+  `{"n":${'['.repeat(5_000)}${']'.repeat(5_000)}}`,
+  '{"n":"\xff"}',
+])('refuses the bad body %#, and stores no edit beside it', async (body) => {
+  const { databases } = await openAlone();
+  const notes = await databases.create('notes');
+  expect(databases.get('notes')).toBe(notes);
+  const edits = [edit, { ...edit, id: 'b', body: Buffer.from(body, 'latin1') }];
+  await expect(notes.edit(edits)).rejects.toMatchObject({
+    code: 'bad_request',
+    reason: expect.stringContaining('"b"'),
+  });
+  expect(notes.read('a')).toEqual({ kind: 'missing' });
+});
 
 it('a closed node refuses reads and edits, and does not say that the database is gone', async () => {
   const { close, databases } = await openAlone();

@@ -63,7 +63,7 @@ interface Edit {
   /** The revision that the edit replaces. Undefined for a new or deleted document. */
   readonly base: Revision | undefined;
   readonly deleted: boolean;
-  /** A JSON object in UTF-8, without `_id` or `_rev`. The node stores it with sorted names and without spaces. */
+  /** A JSON object in UTF-8. The node sorts its names, drops `_id` and `_rev`, and refuses other names that begin with an underscore. */
   readonly body: Uint8Array;
   /** The attachments of `base` that the new revision keeps. */
   readonly attachments: readonly KeptAttachment[];
