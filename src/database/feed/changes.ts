@@ -147,7 +147,7 @@ class FeedReader {
     const descending = this.#query.descending === true;
     if (this.#left > 0 && this.place < end) {
       let chunks = this.#chunksUpTo(end);
-      // Such a commit has moved its documents behind `end`. The next one cannot begin before this step ends, so a second look is exact.
+      // An uncounted commit has moved its documents behind `end`. The next one cannot begin before this step ends, so a second look is exact.
       const commit = this.#context.uncounted();
       if (commit !== undefined) {
         const released = release(chunks);
