@@ -163,21 +163,30 @@ describe('an edit whose attachment was replaced and compacted', () => {
     expect(notes.sync.refused).toEqual([]);
   });
 
-  it('waits for the person when the node lacks its base too, as one that lags behind does', async () => {
-    const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
-    const storage = memoryStorage();
-    const { notes: forgetful, remote } = await scene(
-      {},
-      { storage: { ...storage, setFile: async () => {} } },
-    );
-    await forgetful.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
-    await forgetful.update('a', patch({ text: 'milk' }));
-    await forgetful.sent();
-    expect(forgetful.sync.refused).toMatchObject([{ error: 'missing_stub', document: { text: 'milk' } }]);
-    await forgetful.retry(forgetful.sync.refused[0]!);
-    await forgetful.synced();
-    expect([forgetful.sync.refused, await remote.get('a')]).toMatchObject([[], { text: 'milk' }]);
-  });
+  it.each(['at once', 'when the base is listed as lost'])(
+    'waits for the person when the node lacks its base too, and goes by a retry %s',
+    async (when) => {
+      const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
+      const storage = memoryStorage();
+      const { notes: forgetful, remote } = await scene(
+        {},
+        { storage: { ...storage, setFile: async () => {} } },
+      );
+      await forgetful.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
+      await forgetful.update('a', patch({ text: 'milk' }));
+      await forgetful.sent();
+      expect(forgetful.sync.refused).toMatchObject([{ error: 'missing_stub', document: { text: 'milk' } }]);
+      if (when !== 'at once')
+        await expect
+          .poll(() => forgetful.sync.refused.map(({ error }) => error))
+          .toEqual(['missing_stub', 'lost']);
+      await forgetful.retry(forgetful.sync.refused[0]!);
+      await forgetful.synced();
+      expect(await remote.get('a')).toMatchObject({ text: 'milk' });
+      // A lost base leaves the list with the first pull after the push, which shows that the node knows it.
+      await expect.poll(() => forgetful.sync.refused).toEqual([]);
+    },
+  );
 });
 
 describe('a lost version whose attachment the device never fetched', () => {
