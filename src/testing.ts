@@ -2,6 +2,7 @@
 
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { exportable } from './access/key-pair.ts';
 import { choosePorts } from './cli/free-ports.ts';
 import { type NodeOptions, OptionsError, type ProviderOptions } from './config.ts';
 import { openNode, type TercetNode } from './node.ts';
@@ -93,7 +94,7 @@ export async function openTestCluster({
  * const anna = connect(cluster.urls, { token: () => tokenFor('anna', ['staff']) }); // her name is test:anna
  */
 export function testProvider(label = 'test'): TestProvider {
-  const { privateKey, publicKey } = generateKeyPairSync('ed25519');
+  const { privateKey, publicKey } = exportable(generateKeyPairSync('ed25519'));
   const [issuer, audience] = [`urn:tercet:${label}`, 'tercet'];
   const keys = { keys: [publicKey.export({ format: 'jwk' })] };
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');

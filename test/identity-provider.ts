@@ -2,6 +2,7 @@
 
 import { generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
+import { exportable } from '../src/access/key-pair.ts';
 import { serve } from './client/faulty-line.ts';
 
 export interface SigningKey {
@@ -13,11 +14,12 @@ export interface SigningKey {
 }
 
 export function signingKey(alg = 'ES256', kid: string = randomUUID()): SigningKey {
-  const { privateKey, publicKey } = alg.startsWith('Ed')
+  const generated = alg.startsWith('Ed')
     ? generateKeyPairSync('ed25519')
     : alg.startsWith('ES')
       ? generateKeyPairSync('ec', { namedCurve: `P-${alg === 'ES512' ? 521 : alg.slice(2)}` })
       : generateKeyPairSync('rsa', { modulusLength: 2_048 });
+  const { privateKey, publicKey } = exportable(generated);
   return { alg, kid, privateKey, jwk: { ...publicKey.export({ format: 'jwk' }), kid, use: 'sig' } };
 }
 

@@ -4,6 +4,7 @@ import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { exportable } from '../../src/access/key-pair.ts';
 import { checkedProviders } from '../../src/access/provider-options.ts';
 import { ProviderTokens } from '../../src/access/provider-tokens.ts';
 import { readServeOptions } from '../../src/cli/serve-options.ts';
@@ -281,7 +282,9 @@ describe('the keys', () => {
 
   const setOf = (...keys: unknown[]) => Response.json({ keys });
   const { jwk, privateKey } = signingKey();
-  const weak = generateKeyPairSync('rsa', { modulusLength: 1_024 }).publicKey.export({ format: 'jwk' });
+  const weak = exportable(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
+    format: 'jwk',
+  });
   test.each<[string, () => Response | Promise<Response>]>([
     ['status 500', () => new Response('', { status: 500 })],
     ['status 302', () => new Response('', { status: 302, headers: { location: '/keys' } })],
