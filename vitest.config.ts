@@ -24,6 +24,7 @@ export default defineConfig(({ mode }) => {
       // A process of its own for each file would read the same modules two hundred times: a quarter of the CPU time of all tests.
       isolate: false,
       setupFiles: [
+        'test/watchdog.ts',
         'test/native-modules.ts',
         'test/compiled-threads.ts',
         'test/seeded-cases.ts',
@@ -36,6 +37,7 @@ export default defineConfig(({ mode }) => {
       // These limits only end a test that hangs. A dozen tests take ten seconds, and twice as long on a shared machine.
       testTimeout: 60_000,
       hookTimeout: 60_000,
+      provide: { fileTimeoutMs: (isLong ? 120 : 15) * 60_000 },
       // What is waited for comes at once; a busy machine takes longer than the second that is usual.
       expect: { poll: { timeout: 20_000 } },
     },

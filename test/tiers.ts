@@ -29,6 +29,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/end-to-end/': 'rest',
   'test/package.': 'rest',
   'test/site.': 'rest',
+  'test/watchdog.': 'rest',
   // Nodes in one process that wait for real time-outs, or have many users and large requests.
   'test/client/suite.': 'rest',
   'test/conformance/divergence.': 'rest',
