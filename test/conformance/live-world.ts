@@ -64,7 +64,10 @@ export async function open(
       return pages;
     },
   });
-  closers.unshift(() => app.close());
+  closers.unshift(async () => {
+    await app.close();
+    defects.push(...app.defects);
+  });
   await app.databases.create('pages');
   return {
     app,

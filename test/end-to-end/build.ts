@@ -17,6 +17,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  utimesSync,
 } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
@@ -36,6 +37,8 @@ let built: string | undefined;
 /** The compiled present sources; compiles them first when needed. */
 export function builtDirectory(): string {
   built ??= build();
+  // Another run removes the builds that nobody has used lately.
+  utimesSync(built, new Date(), new Date());
   return built;
 }
 
