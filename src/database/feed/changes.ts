@@ -23,7 +23,7 @@ import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { Entry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
 import type { ReadContext } from '../reading/reads.ts';
-import { endScan, headOf, openRevisions, readLeaf, readReplaced, withConflicts } from '../reading/reads.ts';
+import { endScan, headOf, openRevisions, readListed } from '../reading/reads.ts';
 import type { ChangeRecord } from '../storage/records.ts';
 import { decodeChange } from '../storage/records.ts';
 import { BUCKET_SPAN } from '../writing/turn.ts';
@@ -309,15 +309,7 @@ class FeedReader {
 
   #document(id: string, winner: Revision): DocumentRevision | undefined {
     const { conflicts = false, live } = this.#query;
-    const document = this.#unchanged(id, winner);
-    return document ?? (live === true ? undefined : readReplaced(this.#context, id, winner, { conflicts }));
-  }
-
-  #unchanged(id: string, winner: Revision): DocumentRevision | undefined {
-    if (this.#query.conflicts !== true) return readLeaf(this.#context, id, winner);
-    const record = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
-    const document = record === undefined ? undefined : withConflicts(this.#context, record, id);
-    return document?.revision === winner ? document : undefined;
+    return readListed(this.#context, id, winner, { conflicts, skipsReplaced: live === true });
   }
 
   #leaves(record: ChangeRecord): readonly Revision[] {

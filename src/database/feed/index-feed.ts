@@ -13,8 +13,8 @@
 import { type Chapter, chapterAt, isWithin } from '../../replication/chapters.ts';
 import { keyKinds, numberOf } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
-import { endScan, type ReadContext, readDocument, readReplaced, readWinner } from '../reading/reads.ts';
-import { type ChangeRecord, decodeChange, decodeHeadSummary } from '../storage/records.ts';
+import { endScan, type ReadContext, readDocument, readListed } from '../reading/reads.ts';
+import { type ChangeRecord, decodeChange } from '../storage/records.ts';
 import { readVanished, vanishedSince } from './vanished.ts';
 
 /** The progress of an index through a database's changes. */
@@ -100,11 +100,7 @@ export function indexFeed(context: IndexFeedContext, seen: IndexedPlace | undefi
 /** The document as it was when its entry was read. */
 function documentOf(context: ReadContext, { deleted, id, leaves, winner }: ChangeRecord) {
   if (deleted) return undefined;
-  if (leaves?.length === 1) {
-    const record = context.store.get(context.keys.ofText(keyKinds.head, id));
-    if (record !== undefined && decodeHeadSummary(record).winner === winner) return readWinner(record, id);
-  }
-  const then = readReplaced(context, id, winner, { conflicts: true });
+  const then = readListed(context, id, winner, { conflicts: leaves?.length !== 1 });
   return then?.deleted === false ? then : undefined;
 }
 

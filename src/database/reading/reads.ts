@@ -88,28 +88,24 @@ export function readWinner(record: Uint8Array, id: string): DocumentRevision {
   return { id, revision: winner, deleted, ...decodeHeadBody(record) };
 }
 
-/** The winner for a row of the changes feed; undefined when another revision has replaced it since. */
-export function readLeaf(
+/**
+ * The revision that a feed has listed as the winner, deleted or not. It may have been replaced since. The present winner stands in
+ * when a compaction has removed its content.
+ */
+export function readListed(
   context: DocumentContext,
   id: string,
   revision: Revision,
+  { conflicts, skipsReplaced }: { readonly conflicts: boolean; readonly skipsReplaced?: boolean },
 ): DocumentRevision | undefined {
   const record = context.store.get(context.keys.ofText(keyKinds.head, id));
-  if (record === undefined || decodeHeadSummary(record).winner !== revision) return undefined;
-  return readWinner(record, id);
-}
-
-/** A former winner, deleted or not. The present one stands in when a compaction has removed its content. */
-export function readReplaced(
-  context: DocumentContext,
-  id: string,
-  revision: Revision,
-  options: Pick<ReadOptions, 'conflicts'>,
-): DocumentRevision | undefined {
-  const head = headOf(context, id);
-  if (head === undefined) return undefined;
+  if (record === undefined) return undefined;
+  if (decodeHeadSummary(record).winner === revision)
+    return conflicts ? withConflicts(context, record, id) : readWinner(record, id);
+  if (skipsReplaced === true) return undefined;
+  const head = decodeHead(id, record);
   const body = bodyOf(context, head, revision);
-  return describe(context, head, body ? revision : head.winner, body ?? head, options);
+  return describe(context, head, body ? revision : head.winner, body ?? head, { conflicts });
 }
 
 export function withConflicts(context: DocumentContext, record: Uint8Array, id: string): DocumentRevision {
