@@ -30,7 +30,9 @@ describe('a live document', () => {
   });
 
   it('takes a change over HTTP as an edit, and keeps what is typed meanwhile', async () => {
-    const { app, edit, stored } = await open();
+    // While time stands still, the page does not store what is typed.
+    let monotonic = () => 0;
+    const { app, edit, stored } = await open({ clock: { ...systemClock, monotonic: () => monotonic() } });
     await app.request('PUT', '/pages/home', { title: 'Home', text: 'one two' });
     const editor = edit('home');
     await expect.poll(() => editor.read()).toBe('one two');
@@ -43,6 +45,7 @@ describe('a live document', () => {
     });
     expect(status).toBe(201);
     await expect.poll(() => editor.read()).toBe('zero one two three');
+    monotonic = systemClock.monotonic;
     await expect.poll(() => stored('home')).toMatchObject({ title: 'Start', text: 'zero one two three' });
     await app.request('DELETE', `/pages/home?rev=${(await stored('home'))._rev}`);
     await expect.poll(() => editor.read()).toBe('');
