@@ -106,7 +106,12 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   TERCET_SCREENS: ['all', 'test/console/'],
   TERCET_SEED: ['new', 'src/', 'examples/', 'test/scenarios/'],
   TERCET_SITE: ['yes', 'test/site.'],
-  TERCET_TEXT_RUNS: ['200', 'test/conformance/http-texts.', 'test/conformance/text-law.'],
+  TERCET_TEXT_RUNS: [
+    '200',
+    'test/conformance/formatted-texts.',
+    'test/conformance/http-texts.',
+    'test/conformance/text-law.',
+  ],
   TRIAL_DOCUMENTS: ['30000', 'test/end-to-end/replacing-nodes.'],
 };
 

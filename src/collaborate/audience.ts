@@ -4,12 +4,13 @@
  */
 
 import type { Awareness } from 'y-protocols/awareness';
-import { mergeUpdates } from 'yjs';
+import { encodeStateAsUpdate, encodeStateVector, mergeUpdates } from 'yjs';
 import type { Clock } from '../runtime/ports.ts';
 import { runInSlices, type Tenant } from '../runtime/time-slices.ts';
 import type { Editor } from './editor.ts';
 import type { LiveLimits } from './limits.ts';
 import { editMessage, presenceMessages } from './messages.ts';
+import type { Change } from './open-text.ts';
 
 /** The time for joining edits grows with the square of their number. */
 const joinedBytesMax = 8_000;
@@ -40,7 +41,13 @@ export class Audience {
     this.#context = context;
   }
 
-  edited(update: Uint8Array, origin: unknown): void {
+  edited({ before, origin, updates }: Change): void {
+    if (this.#context.editors.size === 0) return;
+    const bytes = updates.reduce((sum, { length }) => sum + length, 0);
+    const update =
+      updates.length === 1 || bytes <= joinedBytesMax
+        ? mergeUpdates([...updates])
+        : encodeStateAsUpdate(this.#context.awareness.doc, encodeStateVector(before));
     if ((this.#groups.at(-1)?.bytes ?? joinedBytesMax) + update.length > joinedBytesMax)
       this.#groups.push({ edits: [], bytes: 0 });
     const group = this.#groups.at(-1)!;

@@ -65,6 +65,8 @@ interface EditedPage {
   has(edits: EditSteps, editor: Editor): Promise<boolean>;
   /** @param known the state vector of an editor that has made these edits while it was not connected */
   edit(edits: EditSteps, editor: Editor, known: Uint8Array | undefined): Promise<void>;
+  /** Runs work while no change is half applied. */
+  betweenChanges(work: () => void, editor: Editor): Promise<void>;
   /** Counts memory for presence. @throws TercetError when the user has no room for more */
   show(bytes: number, editor: Editor): void;
   refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined;
@@ -239,7 +241,7 @@ export class Editor implements RightsHolder {
         this.#known = bytes;
         // One byte is the state vector of an empty text.
         this.#isKeptApart = !this.#hasAnswered && bytes.length > 1 && page.hasGuessBeyond(bytes);
-        return this.#isKeptApart ? undefined : this.send(answerTo(bytes, page.doc));
+        return this.#isKeptApart ? undefined : this.#answer(bytes);
       }
       case awarenessMessage:
         return this.#takePresence(readVarUint8Array(decoder));
@@ -250,10 +252,17 @@ export class Editor implements RightsHolder {
     }
   }
 
-  #answered(): void {
-    const isOwed = this.#isKeptApart;
-    [this.#hasAnswered, this.#isKeptApart] = [true, false];
-    if (isOwed) this.send(answerTo(this.#known!, this.#context.page.doc));
+  #answered(): Promise<void> | undefined {
+    this.#hasAnswered = true;
+    return this.#isKeptApart ? this.#answer(this.#known!) : undefined;
+  }
+
+  #answer(known: Uint8Array): Promise<void> {
+    const { page } = this.#context;
+    return page.betweenChanges(() => {
+      this.#isKeptApart = false;
+      this.send(answerTo(known, page.doc));
+    }, this);
   }
 
   /** A list of the authors or deletions of a text is read in one go. No text within the limit has a longer one. */

@@ -4,6 +4,7 @@
  * 1. Edits come as steps (document/text/edit-steps.ts), and the node turns to other work between them.
  * 2. A step, and every reading of the whole text, takes time for each piece of the text. So the pieces are limited.
  * 3. Work on the text takes turns. Work in a turn does not see a half of other edits.
+ * 4. A change is announced whole. In a half of it a format mark may look needless, and editors would delete it (needless-marks.ts).
  *
  * Edits that follow unknown ones wait here. Yjs could keep them too, but it would apply all of them in one go.
  */
@@ -15,6 +16,7 @@ import {
   decodeSnapshot,
   encodeStateAsUpdate,
   getState,
+  type Item,
   type Snapshot,
   snapshot,
   type Transaction,
@@ -24,6 +26,7 @@ import { type EditSteps, type Step, stepsIn } from '../document/text/edit-steps.
 import { emptyText, includes } from '../document/text/live-text.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import { addFarPiece, endOfTransaction, type Pause } from './far-pieces.ts';
+import { deletedMarks, wereNeedless } from './needless-marks.ts';
 
 /** Yjs tidies up after a transaction, for each piece that the transaction has inserted or deleted. */
 const piecesAtOnce = 100;
@@ -52,6 +55,17 @@ export interface Source {
   readonly mustGoOn?: (spentMs: number) => void;
 }
 
+/** What one call of {@link OpenText.apply} has done. */
+export interface Change {
+  readonly origin: unknown;
+  /** One for each transaction. */
+  readonly updates: readonly Uint8Array[];
+  /** The state vector of the text without the change. */
+  readonly before: Map<number, number>;
+  /** Whether it has only deleted needless format marks, which is no edit of a person. */
+  readonly isTidying: boolean;
+}
+
 /** @throws RangeError when the bytes are no edits; TercetError when they are too many for a thread */
 export async function stepsOf(updates: readonly Uint8Array[], tenant: Tenant): Promise<EditSteps> {
   const weight = updates.reduce((sum, { length }) => sum + length, 0);
@@ -67,10 +81,16 @@ export class OpenText {
   #unplacedBytes = 0;
   #values = 0;
   #bytes = 0;
+  readonly #onChange: (change: Change) => void;
+  /** The transactions of the change that is being applied. */
+  #partial: { readonly before: Change['before']; readonly updates: Uint8Array[] } | undefined;
 
-  constructor() {
-    this.doc.on('update', ({ length }: Uint8Array) => {
-      this.#bytes += length;
+  constructor(onChange: (change: Change) => void = () => {}) {
+    this.#onChange = onChange;
+    this.doc.on('update', (update, _origin, _doc, { beforeState }) => {
+      this.#bytes += update.length;
+      this.#partial ??= { before: beforeState, updates: [] };
+      this.#partial.updates.push(update);
     });
   }
 
@@ -110,7 +130,32 @@ export class OpenText {
   }
 
   /** To be called in a turn. If it throws, the text keeps the earlier steps. */
-  async apply(edits: EditSteps, { mustGoOn, origin, tenant }: Source): Promise<void> {
+  async apply(edits: EditSteps, source: Source): Promise<void> {
+    const marks: (readonly Item[])[] = [];
+    let isOfMarks = edits.pieces === 0;
+    try {
+      await this.#applyInSlices(edits, source, (transaction) => {
+        const deleted = isOfMarks ? deletedMarks(transaction) : undefined;
+        if (deleted === undefined) isOfMarks = false;
+        else marks.push(deleted);
+      });
+    } finally {
+      const change = this.#partial;
+      this.#partial = undefined;
+      if (change !== undefined && !this.doc.isDestroyed)
+        this.#onChange({
+          ...change,
+          origin: source.origin,
+          isTidying: isOfMarks && wereNeedless(marks.flat()),
+        });
+    }
+  }
+
+  async #applyInSlices(
+    edits: EditSteps,
+    { mustGoOn, origin, tenant }: Source,
+    onSteps: (transaction: Transaction) => void,
+  ): Promise<void> {
     const steps = this.#place(edits);
     const untold: Deleted[] = [];
     let [isDone, spentMs] = [false, 0];
@@ -120,6 +165,7 @@ export class OpenText {
       this.doc.transact((transaction) => {
         try {
           if (untold.length === 0) isDone = takeSome(steps);
+          onSteps(transaction);
           keepSomeDeletions(transaction, untold);
         } finally {
           // Nobody observes the text here. Yjs would also remove needless formats, which the editors do by themselves.

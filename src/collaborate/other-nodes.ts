@@ -123,8 +123,10 @@ export class OtherNodes {
     await Promise.all(this.#context.peers().map((peer) => this.#join(this.#node(peer))));
   }
 
-  sendEdit(update: Uint8Array): void {
-    for (const node of this.#nodes.values()) if (node.state === 'open') this.#sendEdit(node, update);
+  /** The updates go in one frame, so that they are one change there too. */
+  sendChange(updates: readonly Uint8Array[]): void {
+    for (const node of this.#nodes.values())
+      if (node.state === 'open') for (const update of updates) this.#sendEdit(node, update);
   }
 
   /** @param author the user who shows this, in the form that nodes send to each other */

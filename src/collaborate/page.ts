@@ -37,7 +37,7 @@ import { Audience } from './audience.ts';
 import { Editor } from './editor.ts';
 import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
 import { type PresenceChange, refusal } from './messages.ts';
-import { OpenText, stepsOf } from './open-text.ts';
+import { type Change, OpenText, stepsOf } from './open-text.ts';
 import { type Frame, OtherNode, OtherNodes } from './other-nodes.ts';
 import type { PageMemory } from './page-memory.ts';
 import { Saving } from './saving.ts';
@@ -74,7 +74,7 @@ export interface PageContext {
 export class Page {
   readonly database: Database;
   readonly id: string;
-  readonly #text = new OpenText();
+  readonly #text = new OpenText((change) => this.#edited(change));
   readonly doc: Doc = this.#text.doc;
   readonly awareness = new Awareness(this.doc);
   /** Resolves when the stored state is in the page. Rejects when it cannot be read; the page is then of no use. */
@@ -139,7 +139,9 @@ export class Page {
       onStored: () => this.#dropLater(),
       onFailure: (error) => this.#failed(error),
     });
-    this.doc.on('update', (update: Uint8Array, origin: unknown) => this.#edited(update, origin));
+    this.doc.on('update', (_update, origin) =>
+      context.memory.grew(this.#text.memoryBytes, origin instanceof Editor ? origin.tenant : context.opener),
+    );
     this.awareness.on('update', (change: PresenceChange, origin: unknown) => this.#moved(change, origin));
     this.loaded = this.#load();
   }
@@ -189,6 +191,10 @@ export class Page {
 
   has(edits: EditSteps, { tenant }: Editor): Promise<boolean> {
     return this.#text.inTurn(tenant, () => this.#text.has(edits));
+  }
+
+  betweenChanges(work: () => void, { tenant }: Editor): Promise<void> {
+    return this.#text.inTurn(tenant, work);
   }
 
   show(bytes: number, { tenant }: Editor): void {
@@ -255,7 +261,7 @@ export class Page {
 
   async #applyOf(editor: Editor, edits: EditSteps): Promise<void> {
     const { limits, memory } = this.#context;
-    const { principal, tenant } = editor;
+    const { tenant } = editor;
     const text = this.#text;
     const mustGoOn = (spentMs: number, more = 0) => {
       if (!editor.isHeard) throw failure('forbidden', 'The editor is closed.');
@@ -267,7 +273,6 @@ export class Page {
     if (text.isLongerThan(limits.stateBytesMax - edits.bytes))
       throw tooMuch('liveStateBytesMax', 'The text and its history are too long.');
     this.#mustHaveShare(tenant);
-    this.#author = formatOnBehalfOf(principal);
     try {
       await text.apply(edits, { origin: editor, tenant, mustGoOn });
     } finally {
@@ -420,14 +425,16 @@ export class Page {
     this.#saving.storedElsewhere(isEdited ? 'earlier changes' : 'everything');
   }
 
-  #edited(update: Uint8Array, origin: unknown): void {
-    const { memory, opener } = this.#context;
-    memory.grew(this.#text.memoryBytes, origin instanceof Editor ? origin.tenant : opener);
-    this.#audience.edited(update, origin);
+  #edited(change: Change): void {
+    const { isTidying, origin, updates } = change;
+    this.#audience.edited(change);
     if (origin === storedOrigin) return;
+    if (!(origin instanceof OtherNode)) this.#others.sendChange(updates);
+    // A revision would give writers over HTTP a conflict, and bring a deleted document back.
+    if (isTidying) return;
     this.#edits += 1;
     if (origin instanceof OtherNode) this.#author = origin.author || this.#author;
-    else this.#others.sendEdit(update);
+    if (origin instanceof Editor) this.#author = formatOnBehalfOf(origin.principal);
     if (this.#isLoaded) this.#saving.changed();
   }
 

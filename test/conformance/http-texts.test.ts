@@ -87,7 +87,10 @@ function documentIn({ app, edit }: World) {
       editor = edit(id, { doc: editor!.doc });
       return editor;
     },
-    bulk: ({ _revisions, ...body }: Stored) => send('POST', '_bulk_docs', { docs: [{ ...body, _id: id }] }),
+    async bulk({ _revisions, ...body }: Stored) {
+      const [row] = await send('POST', '_bulk_docs', { docs: [{ ...body, _id: id }] });
+      expect(row.error).toBeUndefined();
+    },
     remove: ({ _rev }: Stored) => send('DELETE', `${id}?rev=${_rev}`),
     /** Brings a child of the revision, as a device does. */
     async replicate({ _revisions: { ids, start } = { start: 0, ids: [] }, ...body }: Stored, mark = 'd') {
