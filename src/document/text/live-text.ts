@@ -35,7 +35,7 @@ import { canonicalJson } from '../json/canonical-json.ts';
 import { readJsonText } from '../json/json-text.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { type Difference, differences, letter } from './text-differences.ts';
-import { aroundPictures } from './text-pieces.ts';
+import { aroundPictures, type Insertion, insertAtPlaces, type Places, removePlaces } from './text-pieces.ts';
 import { noteBeginning, noteGuess } from './text-sources.ts';
 import { type AuthorKind, writeAs } from './text-states.ts';
 
@@ -255,14 +255,22 @@ export function changesOf(text: Text, wanted: string): readonly Difference[] {
 }
 
 export function applyChanges(text: Text, changes: readonly Difference[]): void {
-  // From the end, so that earlier places stay the same.
-  for (const { index, insert, remove } of changes.toReversed()) {
+  const insertions: Insertion[] = [];
+  const removals: Places[] = [];
+  let added = 0;
+  for (const { index, insert, remove } of changes) {
     // A new word goes into the old one. So it stays between the words that others write before and behind the old one.
     const ahead = firstOfLetters.exec(remove)?.[0].length ?? remove.length;
-    text.insert(index + ahead, insert);
-    text.delete(index + ahead + insert.length, remove.length - ahead);
-    text.delete(index, ahead);
+    if (insert !== '') insertions.push({ place: index + ahead, insert });
+    removals.push({ place: index + added, length: ahead });
+    added += insert.length;
+    removals.push({ place: index + added + ahead, length: remove.length - ahead });
   }
+  insertAtPlaces(text, insertions);
+  removePlaces(
+    text,
+    removals.filter(({ length }) => length > 0),
+  );
 }
 
 /** Like {@link changeText}, for a state beside which another one with the same words exists. Each gets an edit of its own. */

@@ -6,7 +6,17 @@
  *     shared text  a b ▣ c          place   0 1 2 3
  */
 
-import { ContentString, type ID, isDeleted, type Snapshot, type Text } from 'yjs';
+import {
+  ContentString,
+  createID,
+  getItemCleanEnd,
+  getState,
+  type ID,
+  Item,
+  isDeleted,
+  type Snapshot,
+  type Text,
+} from 'yjs';
 import type { Difference } from './text-differences.ts';
 
 export interface Places {
@@ -47,6 +57,40 @@ export function isKnownIn({ sv }: Snapshot, { id }: { readonly id: ID }): boolea
 
 export function isShownIn(state: Snapshot, piece: Piece): boolean {
   return isKnownIn(state, piece) && !isDeleted(state.ds, piece.id);
+}
+
+export interface Insertion {
+  readonly place: number;
+  readonly insert: string;
+}
+
+/**
+ * Each insertion gets the format of the character before it. `insert` and `delete` of Yjs do not serve here: they either pass over the
+ * whole text for each call, or jump to a remembered place, where they do not know the format.
+ * @param insertions in the order of their places
+ */
+export function insertAtPlaces(text: Text, insertions: readonly Insertion[]): void {
+  const doc = text.doc!;
+  const shown = piecesOf(text).filter(({ isShown }) => isShown);
+  doc.transact((transaction) => {
+    // All releases number the pieces of an inferred edit from the end.
+    for (const { insert, place } of insertions.toReversed()) {
+      while ((shown.at(-1)?.place ?? -1) >= place) shown.pop();
+      const piece = shown.at(-1);
+      const behind = piece && createID(piece.id.client, piece.id.clock + place - piece.place - 1);
+      let left = behind ? getItemCleanEnd(transaction, doc.store, behind) : null;
+      let right = left === null ? text._start : left.right;
+      while (right?.deleted) [left, right] = [right, right.right];
+      const id = createID(doc.clientID, getState(doc.store, doc.clientID));
+      const content = new ContentString(insert);
+      new Item(id, left, left?.lastId ?? null, right, right?.id ?? null, text, null, content).integrate(
+        transaction,
+        0,
+      );
+    }
+    // The places that Yjs remembers have moved.
+    text._searchMarker?.splice(0);
+  });
 }
 
 /** @param ranges do not overlap */
