@@ -25,6 +25,7 @@ import {
   refusal,
   syncMessage,
 } from './messages.ts';
+import { isTidying } from './needless-marks.ts';
 import { stepsOf } from './open-text.ts';
 import { countOfPeople, memoryOf, newsIn, updateOf } from './presence.ts';
 
@@ -100,6 +101,8 @@ export class Editor implements RightsHolder {
   /** The memory of the largest presence that the editor has shown. */
   #presenceBytes = 0;
   #mayWrite: 'unknown' | 'yes' | 'no' = 'unknown';
+  /** Why the editor may not write. It is told when its person makes an edit. */
+  #untoldRefusal: string | undefined;
   #isAlive = true;
   /** Messages go on arriving until the client confirms a close. */
   #isHeard = true;
@@ -303,7 +306,10 @@ export class Editor implements RightsHolder {
     // Each editor answers when it connects, also one who may only read.
     if ((isAnswer || this.#mayWrite === 'unknown') && (await page.has(edits, this))) return;
     while (this.#mayWrite === 'unknown' && this.#isHeard) await this.#askForRight();
-    if (this.#mayWrite === 'yes') await page.edit(edits, this, isAnswer ? this.#known : undefined);
+    if (this.#mayWrite === 'yes') return page.edit(edits, this, isAnswer ? this.#known : undefined);
+    if (this.#untoldRefusal === undefined || isTidying(page.doc, edits)) return;
+    this.send(refusal(this.#untoldRefusal));
+    this.#untoldRefusal = undefined;
   }
 
   async #askForRight(): Promise<void> {
@@ -312,7 +318,7 @@ export class Editor implements RightsHolder {
       const refused = await this.#context.page.refusalFor(this.principal);
       if (rightsChanges !== this.#rightsChanges) return;
       this.#mayWrite = refused === undefined ? 'yes' : 'no';
-      if (refused !== undefined) this.send(refusal(refused.reason));
+      this.#untoldRefusal = refused?.reason;
     } catch (error) {
       this.#context.onDefect(error);
       this.close(closeCodes.stopping, 'The node cannot tell whether you may write.');

@@ -5,33 +5,39 @@
  *     arrived   ‹bold›‹bold›tea‹plain›‹plain›        sent back   ‹bold›tea‹plain›
  */
 
-import { type AbstractType, ContentFormat, createID, getItem, type Item, type Transaction } from 'yjs';
+import { type AbstractType, ContentFormat, type Doc, decodeSnapshot, findIndexSS, getState, Item } from 'yjs';
+import type { EditSteps } from '../document/text/edit-steps.ts';
 
-/** The marks that a running transaction has deleted. Undefined if it has deleted anything else. */
-export function deletedMarks({ deleteSet, doc }: Transaction): readonly Item[] | undefined {
+/** Whether these edits would do no more than delete marks that have no effect. */
+export function isTidying(doc: Doc, { pieces, reach }: EditSteps): boolean {
+  if (pieces > 0) return false;
   const marks: Item[] = [];
-  // Until the transaction ends, each piece has a range of its own.
-  for (const [client, ranges] of deleteSet.clients)
-    for (const { clock } of ranges) {
-      const item = getItem(doc.store, createID(client, clock));
-      if (!(item.content instanceof ContentFormat)) return undefined;
-      marks.push(item);
+  for (const [client, ranges] of decodeSnapshot(reach).ds.clients)
+    for (const { clock, len } of ranges) {
+      const end = clock + len;
+      if (len === 0 || end > getState(doc.store, client)) return false;
+      const all = doc.store.clients.get(client)!;
+      for (const piece of all.slice(findIndexSS(all, clock), findIndexSS(all, end - 1) + 1)) {
+        if (piece.deleted) continue;
+        if (!(piece instanceof Item && piece.content instanceof ContentFormat)) return false;
+        marks.push(piece);
+      }
     }
-  return marks;
+  return areNeedless(marks);
 }
 
-/** Whether each character has the format that it had with these deleted marks. */
-export function wereNeedless(marks: readonly Item[]): boolean {
-  const deleted = new Set(marks);
+/** Whether each character has the same format without these marks. */
+function areNeedless(marks: readonly Item[]): boolean {
+  const leaving = new Set(marks);
   for (const text of new Set(marks.map(({ parent }) => parent as AbstractType<unknown>))) {
-    const formatNow = new Map<string, unknown>();
+    const formatWithout = new Map<string, unknown>();
     const differing = new Set<string>();
     for (let item = text._start; item !== null; item = item.right) {
-      if (item.deleted && !deleted.has(item)) continue;
+      if (item.deleted) continue;
       if (item.content instanceof ContentFormat) {
         const { key, value } = item.content;
-        if (!item.deleted) formatNow.set(key, value);
-        if ((formatNow.get(key) ?? null) === value) differing.delete(key);
+        if (!leaving.has(item)) formatWithout.set(key, value);
+        if ((formatWithout.get(key) ?? null) === value) differing.delete(key);
         else differing.add(key);
       } else if (differing.size > 0) return false;
     }

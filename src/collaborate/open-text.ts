@@ -16,7 +16,6 @@ import {
   decodeSnapshot,
   encodeStateAsUpdate,
   getState,
-  type Item,
   type Snapshot,
   snapshot,
   type Transaction,
@@ -26,7 +25,7 @@ import { type EditSteps, type Step, stepsIn } from '../document/text/edit-steps.
 import { emptyText, includes } from '../document/text/live-text.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import { addFarPiece, endOfTransaction, type Pause } from './far-pieces.ts';
-import { deletedMarks, wereNeedless } from './needless-marks.ts';
+import { isTidying } from './needless-marks.ts';
 
 /** Yjs tidies up after a transaction, for each piece that the transaction has inserted or deleted. */
 const piecesAtOnce = 100;
@@ -131,31 +130,17 @@ export class OpenText {
 
   /** To be called in a turn. If it throws, the text keeps the earlier steps. */
   async apply(edits: EditSteps, source: Source): Promise<void> {
-    const marks: (readonly Item[])[] = [];
-    let isOfMarks = edits.pieces === 0;
+    const kind = { origin: source.origin, isTidying: isTidying(this.doc, edits) };
     try {
-      await this.#applyInSlices(edits, source, (transaction) => {
-        const deleted = isOfMarks ? deletedMarks(transaction) : undefined;
-        if (deleted === undefined) isOfMarks = false;
-        else marks.push(deleted);
-      });
+      await this.#applyInSlices(edits, source);
     } finally {
       const change = this.#partial;
       this.#partial = undefined;
-      if (change !== undefined && !this.doc.isDestroyed)
-        this.#onChange({
-          ...change,
-          origin: source.origin,
-          isTidying: isOfMarks && wereNeedless(marks.flat()),
-        });
+      if (change !== undefined && !this.doc.isDestroyed) this.#onChange({ ...change, ...kind });
     }
   }
 
-  async #applyInSlices(
-    edits: EditSteps,
-    { mustGoOn, origin, tenant }: Source,
-    onSteps: (transaction: Transaction) => void,
-  ): Promise<void> {
+  async #applyInSlices(edits: EditSteps, { mustGoOn, origin, tenant }: Source): Promise<void> {
     const steps = this.#place(edits);
     const untold: Deleted[] = [];
     let [isDone, spentMs] = [false, 0];
@@ -165,7 +150,6 @@ export class OpenText {
       this.doc.transact((transaction) => {
         try {
           if (untold.length === 0) isDone = takeSome(steps);
-          onSteps(transaction);
           keepSomeDeletions(transaction, untold);
         } finally {
           // Nobody observes the text here. Yjs would also remove needless formats, which the editors do by themselves.

@@ -93,8 +93,10 @@ export class Page {
   #amending = Promise.resolve();
   /** Its range marks the state as one that names its guesses (document/text/unnamed-guesses.ts). */
   readonly #versionAuthor = authorsOfKind + uint32();
-  /** Counts the edits that people made, here or on other nodes. */
+  /** Counts the edits that were made here or on other nodes. */
   #edits = 0;
+  /** The value of `#edits` after the latest edit of an editor here, and after the latest one from another node. */
+  readonly #latest = { here: 0, elsewhere: 0 };
   /** The value of `#edits` when everything was stored. */
   #storedEdits = 0;
   /** The value of `#edits` when the history got its latest version. */
@@ -184,9 +186,17 @@ export class Page {
     this.#dropLater();
   }
 
-  /** Whether the last editor has left, and no version has its edits. */
+  /** Whether the last editor here has left, and no version has the edits. Another node with the page looks after its own editors. */
   get #lacksVersion(): boolean {
-    return this.#editors.size === 0 && this.#others.open.length === 0 && this.#edits > this.#versionEdits;
+    const edits = this.#others.open.length === 0 ? this.#edits : this.#latest.here;
+    return this.#editors.size === 0 && edits > this.#versionEdits;
+  }
+
+  /** A version alone must not bring a deleted document back. */
+  get #needsSaving(): boolean {
+    if (this.doc.isDestroyed) return false;
+    if (Math.max(this.#latest.here, this.#latest.elsewhere) > this.#storedEdits) return true;
+    return (this.#edits > this.#storedEdits || this.#lacksVersion) && !this.#stored.isDeleted;
   }
 
   has(edits: EditSteps, { tenant }: Editor): Promise<boolean> {
@@ -421,8 +431,7 @@ export class Page {
     this.#isLoaded = true;
     if (isSame) this.#storedEdits = this.#edits;
     // A page that nobody has edited is not stored, whatever its form.
-    const isEdited = this.#edits > this.#storedEdits;
-    this.#saving.storedElsewhere(isEdited ? 'earlier changes' : 'everything');
+    this.#saving.storedElsewhere(this.#needsSaving ? 'earlier changes' : 'everything');
   }
 
   #edited(change: Change): void {
@@ -433,8 +442,13 @@ export class Page {
     // A revision would give writers over HTTP a conflict, and bring a deleted document back.
     if (isTidying) return;
     this.#edits += 1;
-    if (origin instanceof OtherNode) this.#author = origin.author || this.#author;
-    if (origin instanceof Editor) this.#author = formatOnBehalfOf(origin.principal);
+    if (origin instanceof OtherNode) {
+      this.#author = origin.author || this.#author;
+      this.#latest.elsewhere = this.#edits;
+    } else if (origin instanceof Editor) {
+      this.#author = formatOnBehalfOf(origin.principal);
+      this.#latest.here = this.#edits;
+    }
     if (this.#isLoaded) this.#saving.changed();
   }
 
@@ -456,13 +470,12 @@ export class Page {
     for (let attempt = 0; attempt < overtakenMax; attempt++) {
       if (attempt > 0) await pause(clock, attempt * overtakenMs);
       if (!this.#stored.isTaken) await this.#takeIn();
-      if (this.doc.isDestroyed) return;
-      if (this.#edits === this.#storedEdits && !this.#lacksVersion) return;
+      if (!this.#needsSaving) return;
       await this.#amend(() => this.#addVersion());
       const { editing, edits, state } = await this.#text.inTurn(this.#tenant, () => ({
         edits: this.#edits,
         state: snapshot(this.doc),
-        editing: this.doc.isDestroyed ? undefined : this.#stored.edit(),
+        editing: this.#needsSaving ? this.#stored.edit() : undefined,
       }));
       const edit = await editing;
       if (edit === undefined) continue;

@@ -100,6 +100,11 @@ export class StoredText {
     return this.#shown !== undefined && this.#taken?.revisions === [revision, ...conflicts].join();
   }
 
+  get isDeleted(): boolean {
+    const { database, id } = this.#context;
+    return database.read(id).kind !== 'found';
+  }
+
   /** Whether the document has every edit of the page. */
   async hasAll(): Promise<boolean> {
     const { database, id } = this.#context;

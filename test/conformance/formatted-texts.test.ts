@@ -1,17 +1,16 @@
 /**
- * The law: an editor who only watches changes nothing. Yjs makes that hard, because each editor removes the format marks that look
+ * The law: only people change formats. Yjs makes that hard, because each editor removes the format marks that look
  * needless after a change has arrived. `TERCET_TEXT_RUNS=200` tries more stories.
  */
 
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { toBase64 } from 'lib0/buffer';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { encodeStateAsUpdate, mergeUpdates, type Text } from 'yjs';
-import { copyOf, emptyText, hasAllOf, openState } from '../../src/document/text/live-text.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
+import { copyOf, emptyText, hasAllOf, openState, storedText } from '../../src/document/text/live-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, type World } from './live-world.ts';
+import { closeAll, open, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -72,24 +71,11 @@ async function heard({ doc, provider }: LiveEditor, by: LiveEditor): Promise<voi
   await expect.poll(() => by.provider.awareness.getStates().get(doc.clientID)?.mark, soon).toBe(mark);
 }
 
-async function twoNodes(): Promise<readonly [World, World]> {
-  const inboxes = [new Inbox('n0'), new Inbox('n1')];
-  const node = (at: number) =>
-    open({
-      inbox: inboxes[at]!,
-      node: `n${at}`,
-      peers: () => [`n${1 - at}`],
-      limits,
-      request: async (_peer, kind, bytes) => inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false),
-    });
-  return [await node(0), await node(1)];
-}
-
 it.each(['the same', 'another'])(
   'a change keeps its formats while somebody watches at %s node',
   { timeout: 60_000 + numRuns * 2_000 },
   async (where) => {
-    const [here, there] = await twoNodes();
+    const [here, there] = await openTwo({ limits });
     const story = fc.asyncProperty(strokes, strokes, async (...changes) => {
       const id = randomUUID();
       const [writer, watcher] = [here.edit(id), (where === 'another' ? there : here).edit(id)];
@@ -114,7 +100,7 @@ it.each(['the same', 'another'])(
 );
 
 /** A stored text that two people have both made bold, so that it has each mark twice. */
-async function boldTwice({ app }: World) {
+async function boldTwice({ app }: World): Promise<string> {
   const doc = emptyText();
   doc.getText('text').insert(0, 'tea\r\ntoast');
   const copies = [copyOf(doc), copyOf(doc)];
@@ -140,4 +126,46 @@ it('an editor that removes marks with an effect causes one', async () => {
   await expect.poll(read, soon).toBe('tea\ntoast');
   text.format(0, 3, { bold: null });
   await expect.poll(() => storedLetters(world, 'list'), soon).toBe(lettersOf(text));
+});
+
+it('a reader is refused for an edit, and not for needless marks', async () => {
+  const world = await open({ limits });
+  await boldTwice(world);
+  const rule = "function () { throw { forbidden: 'Only for reading.' }; }";
+  await world.app.request('PUT', '/pages/_design/rules', { validate_doc_update: rule });
+  const told = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  const [reader, other] = [world.edit('list'), world.edit('list')];
+  await expect.poll(reader.read, soon).toBe('tea\ntoast');
+  await heard(reader, other);
+  await heard(other, reader);
+  expect(told).not.toHaveBeenCalled();
+  reader.text.format(0, 3, { bold: null });
+  await expect.poll(() => told.mock.calls.join(), soon).toContain('Only for reading.');
+});
+
+it('a write over HTTP keeps the formats, and a new word gets that of the one that it replaces', async () => {
+  const world = await open();
+  const word = fc.record({
+    attributes: fc.constantFrom({}, { bold: true }, { color: 'red' }, { bold: true, color: 'blue' }),
+    isShort: fc.boolean(),
+    fate: fc.constantFrom('kept', 'replaced', 'deleted'),
+  });
+  const story = fc.asyncProperty(fc.array(word, { minLength: 1, maxLength: 12 }), async (all) => {
+    const [id, before, after] = [randomUUID(), emptyText(), emptyText()];
+    for (const [at, { attributes, fate, isShort }] of all.entries()) {
+      const old = isShort ? String.fromCharCode(97 + at) : `old${at}`;
+      const add = (text: Text, insert: string) =>
+        text.applyDelta([
+          { retain: text.length },
+          { insert, attributes: { ...attributes } },
+          { insert: `, and${at}:` },
+        ]);
+      add(before.getText('text'), old);
+      add(after.getText('text'), { kept: old, replaced: `new${at}`, deleted: '' }[fate]);
+    }
+    const { json } = await world.app.request('PUT', `/pages/${id}`, storedText(before));
+    await world.app.request('PUT', `/pages/${id}`, { _rev: json.rev, text: storedText(after).text });
+    expect(await storedLetters(world, id)).toBe(lettersOf(after.getText('text')));
+  });
+  await fc.assert(story, { numRuns: numRuns * 5 });
 });

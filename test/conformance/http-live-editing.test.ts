@@ -7,7 +7,7 @@ import { failure } from '../../src/errors.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, openPages, type World, warnings } from './live-world.ts';
+import { closeAll, open, openPages, openTwo, type World, warnings } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -171,6 +171,37 @@ describe('the history of a text', () => {
     await expect
       .poll(async () => (await app.request('GET', '/pages/_collaborate/home')).json.versions[1].time)
       .toBeDefined();
+  });
+
+  it('gets a version when its writer leaves, although it is open at another node', async () => {
+    const [here, there] = await openTwo({ limits: { turnMs: 60_000 } });
+    const [ann, watcher] = [here.edit('home'), there.edit('home')];
+    for (const words of ['Hello', 'Oh, ']) {
+      ann.text.insert(0, words);
+      await expect.poll(async () => (await here.stored('home')).text).toBe(ann.read());
+    }
+    await expect.poll(watcher.read).toBe('Oh, Hello');
+    ann.close();
+    const versions = async () => (await here.app.request('GET', '/pages/_collaborate/home')).json.versions;
+    await expect.poll(async () => (await versions()).at(-1).time).toBeDefined();
+  });
+
+  it.each([
+    ['stays deleted when its last editor leaves', '', { status: 404 }],
+    ['comes back with the words that are typed after its deletion', 'New', { text: 'New' }],
+  ])('%s', async (_, typed, wanted) => {
+    const { app, edit, pages, stored } = await open();
+    const ann = edit('home');
+    for (const words of ['Hello', 'Oh, ']) {
+      ann.text.insert(0, words);
+      await expect.poll(async () => (await stored('home')).text).toBe(ann.read());
+    }
+    await app.request('DELETE', `/pages/home?rev=${(await stored('home'))._rev}`);
+    await expect.poll(ann.read).toBe('');
+    ann.text.insert(0, typed);
+    ann.close();
+    await expect.poll(() => pages.figures().pages).toBe(0);
+    expect(await stored('home')).toMatchObject(wanted);
   });
 });
 

@@ -83,3 +83,17 @@ export async function open(
     },
   };
 }
+
+/** Two nodes whose pages are linked. Their databases are not. */
+export async function openTwo(changes: Partial<PagesContext> = {}): Promise<readonly [World, World]> {
+  const inboxes = [new Inbox('n0'), new Inbox('n1')];
+  const node = (at: number) =>
+    open({
+      inbox: inboxes[at]!,
+      node: `n${at}`,
+      peers: () => [`n${1 - at}`],
+      ...changes,
+      request: async (_peer, kind, bytes) => inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false),
+    });
+  return [await node(0), await node(1)];
+}
