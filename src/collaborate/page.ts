@@ -491,7 +491,7 @@ export class Page {
     throw overtaken();
   }
 
-  /** A follower forwards plain edits to the leader. The leader itself has to write a document with attachments. */
+  /** A follower forwards plain edits to the leader. The leader itself has to write a merge, or a document with attachments. */
   async #write(edit: DocumentEdit): Promise<EditOutcome | 'elsewhere'> {
     const author = this.#author;
     try {

@@ -63,6 +63,24 @@ test('a document with attachments keeps them, whichever node its editors are con
   }
 }, 60_000);
 
+test('an edit settles the conflict that its page has merged, at the leader and at followers', async () => {
+  await createDatabase(nodes, 'sides', 'strategy=single-leader');
+  for (const node of nodes) {
+    const url = `${node.url}/sides/${node.name}`;
+    for (const [path, text] of Object.entries({ a: 'tea', ba: 'milk\ntea', ca: 'tea\nham' })) {
+      const ids = [...path].map((mark) => mark.repeat(32));
+      const body = { _rev: `${ids.length}-${ids[0]}`, _revisions: { start: ids.length, ids }, text };
+      await untilStatus(201, 'PUT', `${url}?new_edits=false`, body);
+    }
+    const stored = async () => (await untilStatus(200, 'GET', `${url}?conflicts=true`)).json;
+    const editor = edit(node, 'sides', node.name);
+    await expect.poll(editor.read).toBe('milk\ntea\nham');
+    editor.text.insert(0, 'hot ');
+    await expect.poll(stored).toMatchObject({ text: 'hot milk\ntea\nham' });
+    expect(await stored()).not.toHaveProperty('_conflicts');
+  }
+}, 60_000);
+
 test.each(['single-leader', 'multi-leader'])(
   'a killed node of a %s database costs no keystroke: its editors go on at another one',
   async (strategy) => {

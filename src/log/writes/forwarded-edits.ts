@@ -233,9 +233,12 @@ export class ForwardedEdits {
   }
 }
 
-/** Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. */
-function isPlainEdit({ attachments, id }: DocumentEdit): boolean {
-  return attachments.length === 0 && !id.startsWith('_');
+/**
+ * Design documents need more rights than a writer has. Contents of attachments are logged before the write that names them. A frame
+ * has no place for the sides of a conflict.
+ */
+function isPlainEdit({ attachments, id, sides }: DocumentEdit): boolean {
+  return attachments.length === 0 && sides === undefined && !id.startsWith('_');
 }
 
 function requestIn(bytes: Uint8Array): EditRequest {
