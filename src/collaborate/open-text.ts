@@ -130,7 +130,11 @@ export class OpenText {
 
   /** To be called in a turn. If it throws, the text keeps the earlier steps. */
   async apply(edits: EditSteps, source: Source): Promise<void> {
-    const kind = { origin: source.origin, isTidying: isTidying(this.doc, edits) };
+    // Steps that have waited may become a part of this change.
+    const kind = {
+      origin: source.origin,
+      isTidying: this.#unplaced.size === 0 && isTidying(this.doc, edits),
+    };
     try {
       await this.#applyInSlices(edits, source);
     } finally {
