@@ -4,10 +4,8 @@ import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { emptyText, openState, storedText } from '../../src/document/text/live-text.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, openPages, type World } from './live-world.ts';
+import { closeAll, open, openPages, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -421,29 +419,15 @@ describe('editors that have opened different revisions of a plain text on two no
   });
 
   it('have each word once when their nodes meet', async () => {
-    const worlds: World[] = [];
-    const inboxes = [new Inbox('n1'), new Inbox('n2')];
     let isLinked = false;
-    for (const [at, inbox] of inboxes.entries())
-      worlds.push(
-        await open({
-          inbox,
-          node: `n${at + 1}`,
-          peers: () => [`n${2 - at}`],
-          limits: { ...limits, turnMs: 0, askAgainMs: 5 },
-          request: async (_peer, kind, bytes) => {
-            if (!isLinked) throw new PeerRequestError('link_down', 'not_delivered', 'cut off');
-            return inboxes[1 - at]!.onRequest(`n${at + 1}`, kind, bytes, false);
-          },
-        }),
-      );
-    const [ann, ben] = [await openAt(worlds[0]!, 1), await openAt(worlds[1]!, 2)];
+    const worlds = await openTwo({ limits: { ...limits, turnMs: 0, askAgainMs: 5 } }, () => isLinked);
+    const [ann, ben] = [await openAt(worlds[0], 1), await openAt(worlds[1], 2)];
     for (const { provider } of [ann, ben]) provider.awareness.setLocalState({ user: {} });
     isLinked = true;
     await expect
       .poll(() => [ann, ben].map(({ provider }) => provider.awareness.getStates().size), soon)
       .toEqual([2, 2]);
-    await bring(worlds[0]!, 2);
+    await bring(worlds[0], 2);
     for (const editor of [ann, ben]) await expect.poll(editor.read, soon).toBe(revisions[2]!.text);
   });
 });

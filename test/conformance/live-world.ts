@@ -85,7 +85,10 @@ export async function open(
 }
 
 /** Two nodes whose pages are linked. Their databases are not. */
-export async function openTwo(changes: Partial<PagesContext> = {}): Promise<readonly [World, World]> {
+export async function openTwo(
+  changes: Partial<PagesContext>,
+  isLinked = () => true,
+): Promise<readonly [World, World]> {
   const inboxes = [new Inbox('n0'), new Inbox('n1')];
   const node = (at: number) =>
     open({
@@ -93,7 +96,10 @@ export async function openTwo(changes: Partial<PagesContext> = {}): Promise<read
       node: `n${at}`,
       peers: () => [`n${1 - at}`],
       ...changes,
-      request: async (_peer, kind, bytes) => inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false),
+      request: async (_peer, kind, bytes) => {
+        if (!isLinked()) throw new PeerRequestError('link_down', 'not_delivered', 'cut off');
+        return inboxes[1 - at]!.onRequest(`n${at}`, kind, bytes, false);
+      },
     });
   return [await node(0), await node(1)];
 }
