@@ -56,15 +56,18 @@ function build(): string {
   return finish(unfinished, directory);
 }
 
+export function lastReleaseVersion(): string {
+  return Object.keys(JSON.parse(readFileSync(join(root, 'releases.json'), 'utf8'))).at(-1)!;
+}
+
 /**
- * The program of the last release, compiled from git's history. Undefined where the history does not reach that far, as in a
- * shallow clone or an archive.
+ * The program of a release, compiled from git's history. Undefined where the history does not reach that far, as in a shallow
+ * clone or an archive.
  */
-export function lastRelease(): { readonly version: string; readonly main: string } | undefined {
+export function releasedMain(version: string): string | undefined {
   const git = (...argv: string[]) => spawnSync('git', argv, { cwd: root, encoding: 'utf8' }).stdout?.trim();
-  const version = Object.keys(JSON.parse(readFileSync(join(root, 'releases.json'), 'utf8'))).at(-1)!;
   // The commit that records a release has its source. In a shallow clone, git names the oldest commit that it has instead.
-  const commit = git('log', '-1', '--format=%H', '--', 'releases.json');
+  const commit = git('log', '-1', '--format=%H', `-S"${version}"`, '--', 'releases.json');
   if (!commit || JSON.parse(git('show', `${commit}:./package.json`)).version !== version) return undefined;
   const directory = join(root, 'dist', 'releases', commit);
   if (!existsSync(directory)) {
@@ -81,7 +84,7 @@ export function lastRelease(): { readonly version: string; readonly main: string
     rmSync(join(unfinished, 'src'), { recursive: true });
     finish(unfinished, directory);
   }
-  return { version, main: join(directory, mainName) };
+  return join(directory, mainName);
 }
 
 /** @param programs further modules that are started by their names */

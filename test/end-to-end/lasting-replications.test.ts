@@ -2,7 +2,7 @@
 
 import { afterAll, expect, test, vi } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { builtMain, lastRelease } from './build.ts';
+import { builtMain, releasedMain } from './build.ts';
 import { openHarness, type TestNode, waitUntil } from './harness.ts';
 import { agreedLeader, ask, createLedger, untilStatus } from './single-leader-cluster.ts';
 
@@ -26,11 +26,10 @@ async function tasksAt({ url }: TestNode): Promise<readonly Task[]> {
 }
 
 test('stored replications run once each through an upgrade, and go on from their checkpoints after a kill', async (context) => {
-  const release = lastRelease();
-  if (release === undefined)
-    return context.skip(
-      'git has no history back to the last release here: "git fetch --unshallow" brings it',
-    );
+  // The last release in which each node stores its own replications.
+  const released = releasedMain('0.3.0');
+  if (released === undefined)
+    return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
   const present = builtMain();
   const upgraded = new Set<string>();
   const ports = await freePorts(3);
@@ -38,7 +37,7 @@ test('stored replications run once each through an upgrade, and go on from their
   const [outside, ...nodes] = await Promise.all([
     harness.startNode({ name: 'outside' }),
     ...Object.keys(peers).map((name, at) => {
-      const main = () => (upgraded.has(name) ? present : release.main);
+      const main = () => (upgraded.has(name) ? present : released);
       return harness.startNode({ name, port: ports[at]!, peers, main });
     }),
   ]);

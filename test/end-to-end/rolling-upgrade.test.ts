@@ -1,19 +1,19 @@
 /**
- * Three processes of the last release become processes of the present sources, one after the other, while clients write to
+ * Three processes of a release become processes of the present sources, one after the other, while clients write to
  * databases of all strategies at all nodes. Two nodes form a region, so its log and the copying between regions both cross releases.
  *
  * Each mix of releases has to take writes everywhere and to bring them to all nodes. A check at the end alone would pass when
  * nothing is copied until the last node is upgraded.
  *
- * Under the rule `merge`, only upgraded nodes know the marks of revisions. The others merge the same document without them.
+ * Under the rule `merge`, nodes of 0.3.0 do not know the marks of revisions, and merge the same document without them.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterEach, expect, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { version } from '../../src/version.ts';
 import { freePorts } from '../ports.ts';
-import { builtMain, lastRelease } from './build.ts';
+import { builtMain, lastReleaseVersion, releasedMain } from './build.ts';
 import { openHarness, type TestNode, waitUntil } from './harness.ts';
 import { strategies } from './rolling-clients.ts';
 import {
@@ -25,10 +25,12 @@ import {
   untilStatus,
 } from './single-leader-cluster.ts';
 
+/** The oldest release that may be a peer, and the last one. */
+const releases = ['0.3.0', lastReleaseVersion()];
 const regionOf = { n1: 'seoul', n2: 'seoul', n3: 'paris' };
 /** Nine writers without a rest would take the processor time that a node needs to start. */
 const pauseMs = 50;
-/** A node of the last release pays for each merge that a document has ever had, and would soon have no time for other writes. */
+/** A node of 0.3.0 pays for each merge that a document has ever had, and would soon have no time for other writes. */
 const roundsPerMerge = 8;
 /** Enough for a writer to make each kind of write. */
 const writesInStep = 6;
@@ -38,7 +40,7 @@ const catchUpMsMax = 60_000;
 const mergingStrategies: readonly string[] = ['multi-leader', 'leaderless'];
 
 const harness = openHarness();
-afterAll(() => harness.close());
+afterEach(() => harness.close());
 
 interface Written extends Acknowledged {
   /** The document as it has to be read. Undefined: it is deleted, or other writers edit it too. */
@@ -191,12 +193,10 @@ function makeLeader(nodes: readonly TestNode[], node: TestNode): Promise<unknown
   });
 }
 
-test('a rolling upgrade from the last release loses no acknowledged write, with kills while releases are mixed', async (context) => {
-  const release = lastRelease();
-  if (release === undefined)
-    return context.skip(
-      'git has no history back to the last release here: "git fetch --unshallow" brings it',
-    );
+async function upgradeFrom(release: string, context: TestContext): Promise<void> {
+  const released = releasedMain(release);
+  if (released === undefined)
+    return context.skip('git has no history back to that release here: "git fetch --unshallow" brings it');
   const present = builtMain();
   const upgraded = new Set<string>();
   const ports = await freePorts(3);
@@ -205,7 +205,7 @@ test('a rolling upgrade from the last release loses no acknowledged write, with 
   );
   const nodes = await Promise.all(
     Object.entries(regionOf).map(([name, region], index) => {
-      const main = () => (upgraded.has(name) ? present : release.main);
+      const main = () => (upgraded.has(name) ? present : released);
       return harness.startNode({ name, port: ports[index]!, peers, main, flags: ['--region', region] });
     }),
   );
@@ -216,7 +216,7 @@ test('a rolling upgrade from the last release loses no acknowledged write, with 
     await createDatabase(nodes, `merged-${strategy}`, `strategy=${strategy}&resolver=merge`);
     await untilStatus(201, 'PUT', `${n3.url}/merged-${strategy}/members`, {});
   }
-  expect(await Promise.all(nodes.map(versionOf))).toEqual(nodes.map(() => release.version));
+  expect(await Promise.all(nodes.map(versionOf))).toEqual(nodes.map(() => release));
 
   const { stop, writers } = startWriters(nodes);
   context.onTestFinished(stop);
@@ -247,13 +247,16 @@ test('a rolling upgrade from the last release loses no acknowledged write, with 
 
   await expectWorking('before the upgrade');
   await upgrade(n1);
-  // Two nodes of the last release follow an upgraded one, and then go on without it.
+  // Two nodes of the old release follow an upgraded one, and then go on without it.
   await killAsLeader(n1);
   await makeLeader(nodes, n1);
-  const refusal = await untilStatus(412, 'PUT', `${n1.url}/leaderless/_replication`, {
-    strategy: 'single-leader',
-  });
-  expect(refusal.json.reason).toContain('n2 runs an earlier release');
+  // Later releases can take part in a switch.
+  if (release === '0.3.0') {
+    const refusal = await untilStatus(412, 'PUT', `${n1.url}/leaderless/_replication`, {
+      strategy: 'single-leader',
+    });
+    expect(refusal.json.reason).toContain('n2 runs an earlier release');
+  }
   await upgrade(n3);
   // Now the other way round.
   await killAsLeader(n2);
@@ -266,5 +269,11 @@ test('a rolling upgrade from the last release loses no acknowledged write, with 
   await expectEqualReplicas(nodes, writers);
   await expectNoMemberLost(nodes, writers);
   const counts = strategies.map((database) => `${acknowledgedIn(writers, database).length} ${database}`);
-  console.info(`upgraded from ${release.version} with these acknowledged writes: ${counts.join(', ')}`);
-}, 240_000);
+  console.info(`upgraded from ${release} with these acknowledged writes: ${counts.join(', ')}`);
+}
+
+test.for(releases)(
+  'a rolling upgrade from %s loses no acknowledged write, with kills while releases are mixed',
+  { timeout: 240_000 },
+  upgradeFrom,
+);
