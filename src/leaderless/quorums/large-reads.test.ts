@@ -63,6 +63,14 @@ async function readBeside(
   return [outcome.document.revision, ...(outcome.document.conflicts ?? [])];
 }
 
+/**
+ * A slice of earlier work has its end by another clock, and its next round is queued ahead of whatever a test queues. It is over
+ * after two rounds of the event loop.
+ */
+function untilNoSliceIsOpen(): Promise<void> {
+  return new Promise((done) => setImmediate(() => setImmediate(done)));
+}
+
 /** Replaces the clock of the time slices. A spy would record millions of calls. */
 function tellTimeBy(now: () => number): void {
   const real = performance.now;
@@ -86,6 +94,7 @@ it.each(['off', 'blocking'] as const)(
     const database = await openLeaderlessDatabase({ store });
     const [ours, theirs] = [leavesNamed('a'), leavesNamed('b')];
     await database.insert(ours);
+    await untilNoSliceIsOpen();
     // The work is the reading of records here, and of the other replica's paths. Only this work makes time pass.
     let [work, workBefore, stretchMax] = [0, 0, 0];
     const get = store.get.bind(store);
@@ -115,8 +124,7 @@ it.each(['off', 'blocking'] as const)(
 );
 
 it('joins anew when the document changes during a pause', async () => {
-  // A slice that began under another test's clock would end far in the future.
-  await new Promise((done) => setImmediate(() => setImmediate(done)));
+  await untilNoSliceIsOpen();
   const database = await openLeaderlessDatabase();
   const theirs = leavesNamed('b');
   const late = arrival('c1', 2, ['c', 'root']);
