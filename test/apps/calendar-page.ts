@@ -1,6 +1,7 @@
 /** What a person does and sees in the calendar. */
 
 import type { Page } from 'playwright-core';
+import { expect } from 'vitest';
 
 /** The calendar then shows the same month on each day on which the tests run. */
 export const inNewYork = { timezoneId: 'America/New_York', time: '2027-01-11T09:00:00Z' };
@@ -33,4 +34,25 @@ export const rowsOf = (page: Page, text: string) => page.locator('.item', { hasT
 
 export async function listed(page: Page, text: string): Promise<readonly string[]> {
   return (await rowsOf(page, text).allInnerTexts()).map((row) => row.replace(/\s+/g, ' ').trim());
+}
+
+/**
+ * Gives a function that waits until the page has shown a notification, and then gives the titles that the browser lists.
+ * Polling that list would not do: Chromium can drop a notification for good if it is listed while it is being shown.
+ */
+export async function watchNotifications(page: Page): Promise<() => Promise<readonly string[]>> {
+  await page.evaluate(`{
+    const { showNotification } = ServiceWorkerRegistration.prototype;
+    ServiceWorkerRegistration.prototype.showNotification = async function (...values) {
+      await showNotification.apply(this, values);
+      globalThis.hasNotified = true;
+    };
+    globalThis.hasNotified = false;
+  }`);
+  return async () => {
+    await expect.poll(() => page.evaluate('hasNotified'), { message: 'A notification is shown' }).toBe(true);
+    return page.evaluate(
+      'navigator.serviceWorker.ready.then((worker) => worker.getNotifications()).then((all) => all.map(({ title }) => title))',
+    );
+  };
 }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { beforeAll, expect, test } from 'vitest';
-import { eventOf, fillIn, finish, inNewYork, listed, rowsOf } from './calendar-page.ts';
+import { eventOf, fillIn, finish, inNewYork, listed, rowsOf, watchNotifications } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { koreanPhone, openStage, setOffline } from './stage.ts';
 import { press } from './typing.ts';
@@ -116,6 +116,7 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
       .locator('[type=file]')
       .setInputFiles({ name: 'a.ics', mimeType: 'text/calendar', buffer: Buffer.from(text) });
   await page.getByText('Synced', { exact: true }).waitFor();
+  const notifications = await watchNotifications(page);
   await press(page, 'Settings');
   for (const text of [lines, 'PK', lines]) {
     await choose(text.replaceAll(' ', '\r\n'));
@@ -126,9 +127,7 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   await page.clock.setSystemTime('2027-01-12T14:49:30Z');
   await page.clock.fastForward('01:00');
   await page.getByRole('alert').getByText('<b>Dentist').waitFor();
-  const notified =
-    'navigator.serviceWorker.ready.then((worker) => worker.getNotifications()).then((all) => all.map(({ title }) => title))';
-  await expect.poll(() => page.evaluate(notified)).toEqual(['<b>Dentist']);
+  expect(await notifications()).toEqual(['<b>Dentist']);
   await press(page, 'OK');
   await page
     .locator('.fc-event', { hasText: 'Dentist' })
