@@ -307,6 +307,20 @@ describe('server admins', () => {
     });
   });
 
+  test.each(strategyNames)(
+    'read the maker in the `_security` of a %s database at every node, as soon as it is created',
+    async (strategy) => {
+      const anna = world.person();
+      // A creation is two entries of the log, and a follower is between them for some milliseconds.
+      for (let round = 0; round < 5; round += 1) {
+        const db = await world.create(anna, strategy);
+        const read = world.nodes.map((node) => world.must('root', `GET /${db}/_security`, undefined, node));
+        for (const security of await Promise.all(read))
+          expect(security).toMatchObject({ tercet_managers: { names: [anna] } });
+      }
+    },
+  );
+
   test('see all databases of a person, and the owner of a private one', async () => {
     const [{ anna, db }, cleo] = [await shared(), await world.addAccount('cleo', ['family'])];
     const security = await world.must('root', `GET /${db}/_security`);

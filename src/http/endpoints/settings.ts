@@ -25,8 +25,9 @@ import { catchUp } from './sharing.ts';
 
 /** Only managers see invitations. With the digest of a weak secret, a reader could guess it without asking a node. */
 export async function showSecurity(exchange: Exchange, database: Database): Promise<void> {
-  // People change it at any time. An admin who writes an old one back would undo a removal.
-  if (exchange.services.sharing?.templateOf(database.name) !== undefined) {
+  // People change a shared database's `_security` at any time. An admin who writes an old one back would undo a removal, or lock
+  // the maker out. The name decides, because a node that is behind may not know yet that the database is shared.
+  if (exchange.services.sharing?.hasSharedForm(database.name) === true) {
     await catchUp(exchange);
     requireDatabaseLevel(exchange, database, 'list');
   }
