@@ -94,6 +94,8 @@ test('inside a region a multi-leader write goes through the log', async () => {
     .poll(async () => (await ask('GET', `${url}/_cluster`, undefined, asAdmin))?.json.region)
     .toMatchObject({ leader: expect.any(String), nodes: [{ kind: 'voter' }, { kind: 'voter' }] });
   await ask('PUT', `${url}/notes?strategy=multi-leader`, undefined, asAdmin);
+  // A node records no steps in a database that it has not heard of yet.
+  for (const each of region.urls) await ask('GET', `${each}/notes`, undefined, asAdmin);
   const { answer, events } = await traced(`${url}/notes/one`, { copies: 2 });
   const arrived = events.slice(0, answer.id).filter(({ sent }) => sent !== undefined);
   expect(arrived.map(({ message }) => message?.kind)).toEqual(expect.arrayContaining(['append', 'accepted']));

@@ -113,6 +113,8 @@ test('with `delete_dbs`, a user who is deleted and created again begins with an 
   const { _rev } = (await ask('root', 0, 'GET', documentOf('anna'))).body;
   await ask('root', 0, 'DELETE', `${documentOf('anna')}?rev=${_rev}`);
   await add('anna');
+  // Both accounts have one password. A node that is behind would take the request for the deleted one's, and end it.
+  expect(await statusOf('root', 1, 'GET', documentOf('anna'))).toBe(200);
   expect((await ask('anna', 1, 'GET', databaseOf('anna'))).body.doc_count).toBe(0);
 });
 

@@ -331,6 +331,7 @@ describe('server admins', () => {
       { ...byRole, owner: anna, role: 'family' },
       { name: userDatabase(cleo), owner: cleo, right: 'admin' },
     ]);
+    await world.caughtUp();
     expect(await world.must('root', `GET /${db}`)).toMatchObject({ owner: anna });
     expect((await world.must(world.person(['family']), 'GET /_shared')).databases).toEqual([byRole]);
     for (const who of [world.person(), undefined])
