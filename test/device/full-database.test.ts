@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { eventually } from '../conformance/replication-world.ts';
+import { eventually, untilInRegions } from '../conformance/replication-world.ts';
 import { freePorts } from '../ports.ts';
 
 const regions = ['east', 'east', 'west'];
@@ -27,6 +27,7 @@ beforeAll(async () => {
   nodes = await Promise.all(
     regions.map((region, at) => openNode({ ...shared, region, name: `n${at}`, listen: `${ports[at]}` })),
   );
+  await untilInRegions(regions, async (at) => (await nodes[at]!.fetch('/_cluster', { headers })).json());
   const body = JSON.stringify({ name: 'ann', password: 'word', roles: [], type: 'user' });
   const create = () => nodes[0]!.fetch('/_users/org.couchdb.user:ann', { method: 'PUT', headers, body });
   await eventually(async () => (await create()).ok, 'the user exists');

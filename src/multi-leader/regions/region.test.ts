@@ -171,6 +171,8 @@ test('the last node of a region takes writes although the others went to another
   await write(n1.databases.get('notes'), 'before', {});
   await expect.poll(() => bodyValue(n2.databases.get('notes'), 'before')).toEqual({});
   await n2.close();
+  // A node that still leads would remove the other one, and keep its group.
+  await expect.poll(() => n1.region.standing().leader).toBeUndefined();
   const moved = await open(store, 'oregon', 'n2');
   moved.region.start();
   await write(moved.databases.get('notes'), 'in-oregon', {});

@@ -89,7 +89,7 @@ export async function openRegionNode(
     clock: systemClock,
     random: systemRandom,
     log: { info: () => {}, warn: () => {}, error: () => {} },
-    settings: { tickMs: 5, retryMs: 10 },
+    settings: { retryMs: 10 },
   };
   const inbox = new Inbox(self);
   const databases = testDatabases(store);
