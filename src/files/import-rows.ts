@@ -13,6 +13,7 @@ import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAt } from '../document/json/field-paths.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { sendInHalves } from './halving.ts';
 import { badRow, type DocumentRow, FileFault, type Remark, type Row, shown } from './rows.ts';
 import { jsonOf, type Post, storedDocuments } from './stored-documents.ts';
 
@@ -134,24 +135,21 @@ async function join(post: Post, rows: readonly Sent[]): Promise<Outcome[]> {
 
 /** The refusals by id. When the node refuses the whole request for the sake of one row, halving finds that row. */
 async function write(post: Post, rows: readonly Sent[], newEdits: boolean): Promise<Map<string, Refusal>> {
-  if (rows.length === 0) return new Map();
-  try {
-    const body = `{"new_edits":${newEdits},"docs":[${rows.map(({ json }) => json).join(',')}]}`;
+  const send = async (some: readonly Sent[]): Promise<[string, Refusal][]> => {
+    const body = `{"new_edits":${newEdits},"docs":[${some.map(({ json }) => json).join(',')}]}`;
     const answer = await post('/_bulk_docs?bad_rows_alone=true', body);
     const results = await jsonOf<readonly (Partial<Refusal> & { readonly id: string })[]>(answer);
     // The answer to edits has a row for each one, in order. The answer to revisions has only the refused ones.
-    const idAt = (at: number) => (newEdits ? rows : results)[at]!.id;
-    return new Map(
-      results.flatMap(({ error, reason = '' }, at) => (error ? [[idAt(at), { error, reason }]] : [])),
-    );
-  } catch (error) {
-    const { message, status } = error as Error & { readonly status?: number };
-    if (status !== 400 && status !== 413) throw error;
-    if (rows.length === 1) return new Map([[rows[0]!.id, { error: 'bad_request', reason: message }]]);
-    const half = rows.length >> 1;
-    const first = await write(post, rows.slice(0, half), newEdits);
-    return new Map([...first, ...(await write(post, rows.slice(half), newEdits))]);
-  }
+    const idAt = (at: number) => (newEdits ? some : results)[at]!.id;
+    return results.flatMap(({ error, reason = '' }, at) => (error ? [[idAt(at), { error, reason }]] : []));
+  };
+  return new Map(
+    await sendInHalves<Sent, [string, Refusal]>(rows, {
+      send,
+      isOfRows: (error) => [400, 413].includes((error as { readonly status?: number }).status ?? 0),
+      alone: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message }]],
+    }),
+  );
 }
 
 function refused({ id, line }: Sent, refusals: ReadonlyMap<string, Refusal>): Remark | undefined {
