@@ -14,7 +14,7 @@ import {
 } from '../../document/graph/revision.ts';
 import { nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { pathOf, pathOfDerived } from '../../document/graph/revision-path.ts';
-import { derivedTombstone, treeLeaves } from '../../document/graph/tree-projection.ts';
+import { derivedTombstone, mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from '../model.ts';
@@ -72,7 +72,7 @@ export function wholeDocument(
 /**
  * The revision that a turn has just made, after the derived tombstones of recent merges before it. A replica that does
  * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
- * rule settles siblings. Empty when the body is no longer stored.
+ * rule settles siblings. Empty when the body of an ordinary revision is no longer stored.
  */
 export function wholeRevisionsInTurn(
   turn: Turn,
@@ -81,9 +81,14 @@ export function wholeRevisionsInTurn(
   digest: Digest,
 ): readonly WholeRevision[] {
   const head = turn.head(id);
-  const made = head && wholeRevisionInTurn(turn, head, revision);
-  if (head === undefined || made === undefined) return [];
+  if (head === undefined) return [];
   const { graph } = head;
+  const made = wholeRevisionInTurn(turn, head, revision);
+  if (made === undefined) {
+    // A derived tombstone is not stored, but other replicas need the history of the branch that it ends.
+    const merged = mergedParentOf(graph, revision, digest);
+    return merged === undefined ? [] : [endOfBranch(graph, id, merged, digest)];
+  }
   if (graph.nodes.length === 1) return [made];
   // Nodes are in falling order, so a short look at the first ones is enough for most histories.
   const hasMerge = graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
@@ -107,23 +112,27 @@ function endedBranches(graph: RevisionGraph, made: WholeRevision, digest: Digest
       return parents.filter((parent) => !treeParents.has(parent) && !ends.has(parent));
     });
     for (const parent of merged) {
-      const revision = derivedTombstone(parent, digest);
-      const path = pathOfDerived(graph, revision, parent);
-      ends.set(parent, {
-        id: made.id,
-        revision,
-        deleted: true,
-        body: emptyBody,
-        attachments: [],
-        path,
-        parents: undefined,
-        stamp: undefined,
-        marks: undefined,
-      });
-      if (ends.size < recentNodes) ways.push(path);
+      const end = endOfBranch(graph, made.id, parent, digest);
+      ends.set(parent, end);
+      if (ends.size < recentNodes) ways.push(end.path);
     }
   }
   return [...ends.values()];
+}
+
+function endOfBranch(graph: RevisionGraph, id: string, parent: Revision, digest: Digest): WholeRevision {
+  const revision = derivedTombstone(parent, digest);
+  return {
+    id,
+    revision,
+    deleted: true,
+    body: emptyBody,
+    attachments: [],
+    path: pathOfDerived(graph, revision, parent),
+    parents: undefined,
+    stamp: undefined,
+    marks: undefined,
+  };
 }
 
 const emptyBody = new TextEncoder().encode('{}');
