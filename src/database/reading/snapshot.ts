@@ -6,51 +6,68 @@
  * held back, so no leaf is forgotten.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { type Revision, revisionOf } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
 import { keyKinds, textOf } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
-import { decodeHead, decodeSoleLeaf } from '../storage/records.ts';
-import { openRevisions, type ReadContext } from './reads.ts';
+import { decodeHead, type Head } from '../storage/records.ts';
+import { idRange } from './all-documents.ts';
+import { endScan, openRevisions, type ReadContext } from './reads.ts';
 
 export interface DatabaseSnapshot {
-  /** The leaves of each document come one after the other. */
+  /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
   readonly documents: AsyncIterable<DocumentRevision>;
   /** Must be called at the end, even when nothing was read. */
   close(): Promise<void>;
 }
 
 export function snapshotOf(context: ReadContext, release: () => void): DatabaseSnapshot {
-  const heads = context.store.scan(context.keys.range(keyKinds.head))[Symbol.asyncIterator]();
-  let hasBegun = false;
+  const { from, to } = context.keys.range(keyKinds.head);
+  const designs = idRange(context.keys, keyKinds.head, {
+    startKey: '_design/',
+    endKey: '_design0',
+    inclusiveEnd: false,
+  });
+  const unread = [designs, { from, to: designs.from }, { from: designs.to, to }].map((range) =>
+    context.store.scan(range),
+  );
   async function* documents() {
-    hasBegun = true;
-    for (let chunk = await heads.next(); chunk.done !== true; chunk = await heads.next()) {
-      for (const { key, value } of chunk.value) {
-        const id = textOf(key);
-        for (const leaf of openRevisions(context, id, leavesIn(id, value, context.digest), {
-          path: true,
-        })) {
-          // A leaf that was purged in the meantime is left out.
-          if (leaf.kind === 'found') yield leaf.document;
-        }
-      }
+    for (let heads = unread.shift(); heads !== undefined; heads = unread.shift()) {
+      for await (const chunk of heads)
+        for (const { key, value } of chunk) yield* leavesOf(context, decodeHead(textOf(key), value));
     }
   }
+  const reading = documents();
   return {
-    documents: documents(),
+    documents: reading,
     async close() {
       release();
-      // A scan can only be ended after its first read.
-      if (!hasBegun) await heads.next();
-      await heads.return?.();
+      await reading.return();
+      await Promise.all(unread.splice(0).map(endScan));
     },
   };
 }
 
-function leavesIn(id: string, head: Uint8Array, digest: Digest): readonly Revision[] {
-  const sole = decodeSoleLeaf(head);
-  return sole === undefined
-    ? treeLeaves(decodeHead(id, head).graph, digest).map(({ revision }) => revision)
-    : [sole];
+/** The leaves of the tree, with the tombstones that end merged branches. Without these, a merged side would return as a conflict. */
+function* leavesOf(context: ReadContext, { graph, id }: Head): Generator<DocumentRevision> {
+  const leaves = treeLeaves(graph, context.digest);
+  /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */
+  const given = new Set<Revision>();
+  const wanted = (areEnds: boolean) =>
+    leaves
+      .filter(({ derivedFrom }) => (derivedFrom !== undefined) === areEnds)
+      .map(({ revision }) => revision);
+  for (const areEnds of leaves.length > graph.leaves.length ? [false, true] : [false]) {
+    for (const leaf of openRevisions(context, id, wanted(areEnds), {
+      path: true,
+      pathUntil: areEnds ? given : undefined,
+    })) {
+      // A leaf that was purged in the meantime is left out.
+      if (leaf.kind !== 'found') continue;
+      const { ids, start } = leaf.document.path!;
+      if (leaves.length > 1)
+        for (const [back, digest] of ids.entries()) given.add(revisionOf(start - back, digest));
+      yield leaf.document;
+    }
+  }
 }
