@@ -40,6 +40,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/conformance/open-rights.': 'rest',
   'test/conformance/partial-nodes.': 'rest',
   'test/conformance/per-user.': 'rest',
+  'test/conformance/restore.': 'rest',
   'test/conformance/sharing': 'rest',
   'test/conformance/provider-people.': 'rest',
   'test/conformance/switching': 'rest',

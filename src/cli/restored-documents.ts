@@ -31,8 +31,15 @@ export interface BackedUpAttachment {
   readonly length: number;
 }
 
+/** The line before a leaf. */
+export interface LeafDetails {
+  readonly attachments: readonly BackedUpAttachment[];
+  /** The author and the time of the leaf, and its part in merges. Only nodes read it. */
+  readonly origin?: object | undefined;
+}
+
 /** One leaf of a document. */
-export interface BackedUpDocument {
+export interface BackedUpDocument extends LeafDetails {
   readonly id: string;
   readonly revision: string;
   readonly deleted: boolean;
@@ -42,7 +49,6 @@ export interface BackedUpDocument {
   readonly path: readonly string[];
   /** `{"_id":…,"_rev":…,"_revisions":…` and the body. It stays text, so that numbers stay as they were written. */
   readonly text: string;
-  readonly attachments: readonly BackedUpAttachment[];
 }
 
 interface Winner {
@@ -57,7 +63,7 @@ const underscoreMembers =
 /** @param previousId the id of the leaf before this one */
 export function readBackedUp(
   text: string,
-  attachments: readonly BackedUpAttachment[],
+  { attachments, origin }: LeafDetails,
   previousId: string | undefined,
 ): BackedUpDocument {
   const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
@@ -75,18 +81,13 @@ export function readBackedUp(
     path,
     text,
     attachments,
+    origin,
   };
 }
 
-/** The revision as JSON. @param attachments the value of `_attachments`, as JSON */
-export function asRevision({ text }: BackedUpDocument, attachments: string | undefined): string {
-  return attachments === undefined ? text : `{"_attachments":${attachments},${text.slice(1)}`;
-}
-
-/** The same content as an edit of the revision `base`. */
-export function asEdit({ text }: BackedUpDocument, base: string, attachments: string | undefined): string {
-  const edit = text.replace(underscoreMembers, (_, id: string) => `{"_id":${id},"_rev":"${base}"`);
-  return attachments === undefined ? edit : `{"_attachments":${attachments},${edit.slice(1)}`;
+/** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
+export function asEdit({ text }: BackedUpDocument, base: string | undefined): string {
+  return text.replace(underscoreMembers, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
 }
 
 export interface Judged {
@@ -122,7 +123,9 @@ function fateOf(
   winner: Winner | undefined,
   isMissing: boolean,
 ): Fate {
-  if (winner === undefined) return isMissing ? 'restored' : 'unchanged';
+  if (winner === undefined && isMissing) return 'restored';
+  // The database knows the revision and shows no document: it has forgotten the deletion, but keeps a grave.
+  if (winner === undefined) return isWinner && !deleted ? 'deleted' : 'unchanged';
   if (isMissing) return path.includes(winner.revision) ? 'restored' : 'conflict';
   if (winner.revision === revision || !isWinner) return 'unchanged';
   return winner.deleted && !deleted ? 'deleted' : 'newer';

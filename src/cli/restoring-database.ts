@@ -3,25 +3,26 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { SecurityObject } from '../database/model.ts';
 import { defaultSettings } from '../database/settings.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import type { BackupLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
+import { type Refusal, RestoreRequests, type SentDocument } from './restore-requests.ts';
+import { RestoredContents } from './restored-contents.ts';
 import {
   asEdit,
-  asRevision,
-  type BackedUpAttachment,
   type BackedUpDocument,
   type Fate,
   type Fates,
   type Judged,
   judge,
+  type LeafDetails,
   readBackedUp,
 } from './restored-documents.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
-/** The attachments of one document are sent as a stream when they are larger than this together. */
-const inlineBytesMax = 3_000_000;
 const callMsMax = 120_000;
 const refusalsShownMax = 5;
 
@@ -51,31 +52,22 @@ interface RestoringOptions {
   readonly progress: Progress;
 }
 
-interface WrittenRow {
-  readonly id: string;
-  readonly error?: string;
-  readonly reason?: string;
-}
+type Waiting = BackedUpDocument & SentDocument;
 
-interface Waiting {
-  readonly document: BackedUpDocument;
-  /** The contents in base64, one string for each attachment. */
-  readonly contents: readonly string[];
-}
+const noDetails: LeafDetails = { attachments: [] };
 
 export class RestoringDatabase {
   readonly #node: RunningNode;
   readonly #options: RestoringOptions;
   readonly #path: string;
+  readonly #requests: RestoreRequests;
   readonly #fates: Fates = new Map();
   readonly #notes: string[];
   readonly #isNew: boolean;
   #previousId: string | undefined;
-  #attachments: readonly BackedUpAttachment[] = [];
+  #details = noDetails;
   /** The last leaf, whose attachment contents may still be coming. */
-  #last: BackedUpDocument | undefined;
-  #contents: string[] = [];
-  #stream: AttachmentStream | undefined;
+  #last: { readonly document: BackedUpDocument; readonly contents: RestoredContents } | undefined;
   #batch: Waiting[] = [];
   #batchBytes = 0;
   #documents = 0;
@@ -84,6 +76,7 @@ export class RestoringDatabase {
     this.#node = node;
     this.#options = options;
     this.#path = `/${encodeURIComponent(options.name)}`;
+    this.#requests = new RestoreRequests(node, this.#path);
     this.#notes = notes;
     this.#isNew = isNew;
   }
@@ -93,19 +86,21 @@ export class RestoringDatabase {
   }
 
   async take({ kind, text }: BackupLine): Promise<void> {
-    if (kind === 'data') return this.#takeData((JSON.parse(text) as { readonly data: string }).data);
+    if (kind === 'data')
+      return this.#last?.contents.add(
+        Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'),
+      );
     await this.#finishLast();
-    if (kind === 'attachments') {
-      ({ attachments: this.#attachments } = JSON.parse(text) as {
-        readonly attachments: readonly BackedUpAttachment[];
-      });
-    } else if (kind === 'doc') {
-      const document = readBackedUp(text.slice('{"doc":'.length, -1), this.#attachments, this.#previousId);
-      this.#attachments = [];
+    if (kind === 'attachments') this.#details = JSON.parse(text) as LeafDetails;
+    else if (kind === 'doc') {
+      const document = readBackedUp(text.slice('{"doc":'.length, -1), this.#details, this.#previousId);
+      this.#details = noDetails;
       this.#previousId = document.id;
       if (this.#options.ids?.has(document.id) === false) return;
-      this.#last = document;
-      if (bytesOf(this.#last) > inlineBytesMax) await this.#beginStream(this.#last);
+      // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
+      const isFull = this.#batch.length >= batchDocumentsMax || this.#batchBytes >= batchBytesMax;
+      if (isFull && (document.isWinner || this.#batchBytes >= 2 * batchBytesMax)) await this.#send();
+      this.#last = { document, contents: new RestoredContents() };
     } else if (kind === 'local' && this.#options.ids === undefined) {
       await this.#writeLocal(text.slice('{"local":'.length, -1));
     }
@@ -128,69 +123,69 @@ export class RestoringDatabase {
     return { name: this.#options.name, fates: this.#fates, notes: this.#notes };
   }
 
-  async #takeData(data: string): Promise<void> {
-    if (this.#stream !== undefined) await this.#stream.write(Buffer.from(data, 'base64'));
-    else if (this.#last !== undefined) this.#contents.push(data);
-  }
-
   async #finishLast(): Promise<void> {
-    const document = this.#last;
-    if (document === undefined) return;
+    if (this.#last === undefined) return;
+    const { contents: kept, document } = this.#last;
     this.#last = undefined;
-    if (this.#stream !== undefined) {
-      const { answer, judged } = this.#stream;
-      await this.#stream.end();
-      this.#stream = undefined;
-      this.#note(document, judged, await answer);
-      return;
+    try {
+      const contents = await kept.whole();
+      if (contents instanceof Blob) {
+        await this.#send();
+        await this.#restore([{ ...document, contents }]);
+      } else {
+        this.#batch.push({ ...document, contents });
+        this.#batchBytes += document.text.length + contents.length;
+      }
+    } finally {
+      await kept.discard();
     }
-    const contents = inParts(document.attachments, this.#contents);
-    this.#contents = [];
-    this.#batch.push({ document, contents });
-    this.#batchBytes += document.text.length + contents.reduce((sum, { length }) => sum + length, 0);
-    if (this.#batch.length >= batchDocumentsMax || this.#batchBytes >= batchBytesMax) await this.#send();
   }
 
   async #send(): Promise<void> {
     const batch = this.#batch;
     this.#batch = [];
     this.#batchBytes = 0;
-    if (batch.length === 0) return;
-    const judged = await this.#judge(batch.map(({ document }) => document));
-    const revisions = batch.map(({ contents, document }) => asRevision(document, inline(document, contents)));
-    const refused = await this.#write(`{"new_edits":false,"docs":[${revisions.join(',')}]}`);
-    const edits = batch.flatMap(({ contents, document }, at) =>
-      isEdit(judged[at]!) ? [asEdit(document, judged[at]!.present!, inline(document, contents))] : [],
-    );
-    const refusedEdits = edits.length > 0 ? await this.#write(`{"docs":[${edits.join(',')}]}`) : undefined;
-    for (const [at, { document }] of batch.entries())
-      this.#note(document, judged[at]!, refused.get(document.id) ?? refusedEdits?.get(document.id));
+    await this.#restore(batch);
   }
 
-  /** The reasons why documents were refused, by their ids. */
-  async #write(content: string): Promise<ReadonlyMap<string, string>> {
-    const rows = await call<readonly WrittenRow[]>(this.#node, 'POST', `${this.#path}/_bulk_docs`, content);
-    return new Map(
-      rows.flatMap(({ error, id, reason }) =>
-        error === undefined ? [] : [[id, `${error}: ${reason}`] as const],
-      ),
-    );
+  async #restore(batch: readonly Waiting[]): Promise<void> {
+    const before = this.#isNew ? undefined : await this.#judge(batch);
+    const refusals = await this.#requests.write(batch, 'revisions');
+    // A rule for conflicts may have settled a conflict as soon as the revision was joined.
+    const isContested = this.#options.revives && before?.some(({ fate }) => fate === 'conflict') === true;
+    const after = isContested ? await this.#judge(batch) : before;
+    const edits: (Waiting & Judged)[] = [];
+    for (const [at, document] of batch.entries()) {
+      const first = before?.[at];
+      const wanted =
+        first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
+      // The tombstone of a merged branch is no leaf that the operator knows of.
+      if (refusals[at] === undefined && hasDerivedForm(document.revision as Revision)) continue;
+      if (wanted === undefined) this.#note(document.id, first?.fate ?? 'restored', refusals[at]);
+      else edits.push({ ...document, ...wanted, text: asEdit(document, wanted.present), origin: undefined });
+    }
+    for (const [at, refusal] of (await this.#requests.write(edits, 'edits')).entries())
+      this.#note(edits[at]!.id, edits[at]!.fate, refusal);
   }
 
-  async #judge(documents: readonly BackedUpDocument[]): Promise<readonly Judged[]> {
-    if (this.#isNew) return documents.map(() => ({ fate: 'restored', present: undefined }));
-    const { overwrites, revives } = this.#options;
-    const judged = await patiently(() => judge(this.#node, this.#path, documents));
-    return judged.map(({ fate, present }, at) => {
-      if (revives && fate === 'deleted') return { fate: 'revived', present };
-      const isChanged = documents[at]!.isWinner && (fate === 'newer' || fate === 'conflict');
-      return { fate: overwrites && isChanged ? 'overwritten' : fate, present };
+  #judge(documents: readonly BackedUpDocument[]): Promise<readonly Judged[]> {
+    return this.#requests.inHalves(documents, {
+      send: (some) => patiently(() => judge(this.#node, this.#path, some)),
+      alone: (_, error) => Promise.reject(error),
     });
   }
 
+  /** Undefined unless the content is written as a new revision, after the one that the database shows. */
+  #wantedEdit({ isWinner }: BackedUpDocument, before: Judged, after: Judged): Judged | undefined {
+    const { overwrites, revives } = this.#options;
+    if (revives && after.fate === 'deleted') return { ...after, fate: 'revived' };
+    if (!overwrites || !isWinner || (before.fate !== 'newer' && before.fate !== 'conflict')) return undefined;
+    return { fate: 'overwritten', present: (after.fate === 'newer' ? after : before).present };
+  }
+
   /** Counts a leaf. Conflicts and deleted leaves count too. */
-  #note({ id }: BackedUpDocument, judged: Judged, refusal: string | undefined): void {
-    const fate: Fate = refusal !== undefined ? 'refused' : judged.fate;
+  #note(id: string, judged: Fate, refusal: Refusal): void {
+    const fate: Fate = refusal !== undefined ? 'refused' : judged;
     this.#fates.set(fate, (this.#fates.get(fate) ?? 0) + 1);
     if (refusal !== undefined && (this.#fates.get('refused') ?? 0) <= refusalsShownMax)
       this.#notes.push(`${id}: ${refusal}`);
@@ -202,20 +197,17 @@ export class RestoringDatabase {
       );
   }
 
-  async #beginStream(document: BackedUpDocument): Promise<void> {
-    await this.#send();
-    const [judged] = await this.#judge([document]);
-    const path = `${this.#path}/${encodeURIComponent(document.id)}`;
-    this.#stream = new AttachmentStream(this.#node, path, document, judged!);
-  }
-
   /** Writes a local document unless the database has one with this id. */
   async #writeLocal(text: string): Promise<void> {
     await this.#send();
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
     if (!this.#isNew && (await this.#isThere(path))) return;
-    await call(this.#node, 'PUT', path, text);
+    const [refusal] = await this.#requests.write(
+      [{ text, attachments: [], contents: Buffer.alloc(0) }],
+      'revisions',
+    );
+    if (refusal !== undefined) this.#note(_id, 'refused', refusal);
   }
 
   async #isThere(path: string): Promise<boolean> {
@@ -226,107 +218,6 @@ export class RestoringDatabase {
       if (error instanceof RunningNodeError && error.answer?.status === 404) return false;
       throw error;
     }
-  }
-}
-
-/** Whether the content is written as a new revision, after the one that the database shows. */
-function isEdit({ fate }: Judged): boolean {
-  return fate === 'revived' || fate === 'overwritten';
-}
-
-function bytesOf({ attachments }: BackedUpDocument): number {
-  return attachments.reduce((sum, { length }) => sum + length, 0);
-}
-
-/** Joins the base64 lines of each attachment. That works because each line holds whole groups of four characters. */
-function inParts(attachments: readonly BackedUpAttachment[], lines: readonly string[]): readonly string[] {
-  const rest = [...lines];
-  return attachments.map(({ length }) => {
-    const wanted = Math.ceil(length / 3) * 4;
-    let text = '';
-    while (text.length < wanted) text += rest.shift() ?? missingContent();
-    return text;
-  });
-}
-
-function missingContent(): never {
-  throw new Error('a content ends before its length');
-}
-
-function inline({ attachments }: BackedUpDocument, contents: readonly string[]): string | undefined {
-  return attachmentsText(attachments, (at) => ({ data: contents[at]! }));
-}
-
-/** Builds JSON text, because a JavaScript object would put names like `10` first. */
-function attachmentsText(
-  attachments: readonly BackedUpAttachment[],
-  content: (at: number) => object,
-): string | undefined {
-  if (attachments.length === 0) return undefined;
-  const members = attachments.map(
-    ({ content_type, name, revpos }, at) =>
-      `${JSON.stringify(name)}:${JSON.stringify({ content_type, revpos, ...content(at) })}`,
-  );
-  return `{${members.join(',')}}`;
-}
-
-/** Sends a document whose attachments do not fit into memory, as multipart/related. */
-class AttachmentStream {
-  readonly judged: Judged;
-  /** Why the document was refused; undefined when it is stored. */
-  readonly answer: Promise<string | undefined>;
-  readonly #writer: WritableStreamDefaultWriter<Uint8Array>;
-  readonly #boundary = 'tercet-restore-0d6c1f';
-  readonly #lengths: number[];
-  #left = 0;
-
-  constructor(node: RunningNode, path: string, document: BackedUpDocument, judged: Judged) {
-    this.judged = judged;
-    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-    this.#writer = writable.getWriter();
-    this.#lengths = document.attachments.map(({ length }) => length);
-    const stubs = attachmentsText(document.attachments, (at) => ({
-      length: this.#lengths[at],
-      follows: true,
-    }));
-    const json = isEdit(judged) ? asEdit(document, judged.present!, stubs) : asRevision(document, stubs);
-    this.answer = node
-      .send('PUT', `${path}${isEdit(judged) ? '' : '?new_edits=false'}`, {
-        content: readable,
-        headers: { 'content-type': `multipart/related; boundary="${this.#boundary}"` },
-      })
-      .then(
-        () => undefined,
-        (error: unknown) => {
-          const status = error instanceof RunningNodeError ? (error.answer?.status ?? 500) : 500;
-          if (status >= 500) throw error;
-          return (error as Error).message;
-        },
-      );
-    // `end` and `write` await the answer. Until then, this handler keeps a failure from ending the process.
-    this.answer.catch(() => undefined);
-    this.#put(`--${this.#boundary}\r\nContent-Type: application/json\r\n\r\n${json}`);
-  }
-
-  async write(bytes: Uint8Array): Promise<void> {
-    while (this.#left === 0) this.#nextPart();
-    this.#left -= bytes.length;
-    await this.#writer.write(bytes).catch(() => this.answer);
-  }
-
-  async end(): Promise<void> {
-    while (this.#lengths.length > 0) this.#nextPart();
-    this.#put(`\r\n--${this.#boundary}--`);
-    await this.#writer.close().catch(() => this.answer);
-  }
-
-  #nextPart(): void {
-    this.#left = this.#lengths.shift() ?? 0;
-    this.#put(`\r\n--${this.#boundary}\r\n\r\n`);
-  }
-
-  #put(text: string): void {
-    this.#writer.write(Buffer.from(text)).catch(() => undefined);
   }
 }
 

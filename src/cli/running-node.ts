@@ -44,8 +44,8 @@ export interface RunningNode {
 interface CallOptions {
   readonly timeoutMs: number;
   readonly body?: object;
-  /** In place of `body`: JSON as text. */
-  readonly content?: string;
+  /** In place of `body`: JSON as text, or a Blob with its own type. */
+  readonly content?: string | Blob;
 }
 
 /** A sentence for the operator: the node cannot be reached, or it refuses. */
@@ -136,7 +136,9 @@ function nodeAt(url: string, asking: Asking): RunningNode {
     json: async (method, path, { timeoutMs, ...sent }) => {
       try {
         const signal = AbortSignal.timeout(timeoutMs);
-        const headers = { 'content-type': 'application/json' };
+        const headers = {
+          'content-type': sent.content instanceof Blob ? sent.content.type : 'application/json',
+        };
         return await requests.json(method, path, { signal, headers, ...sent });
       } catch (error) {
         throw explained(error, url);

@@ -30,6 +30,7 @@ import { changeNode, showNode } from './endpoints/node-info.ts';
 import { live, ready } from './endpoints/probes.ts';
 import { decideQuarantine, showQuarantine } from './endpoints/quarantine.ts';
 import { activeTasks, replicate, scheduler, tryReplication } from './endpoints/replications.ts';
+import { restoreDocuments, storePiece } from './endpoints/restore.ts';
 import { missingRevisions, revisionsDifference } from './endpoints/revisions.ts';
 import { clusterState, membership, setUpCluster, up, uuids, welcome } from './endpoints/root.ts';
 import { closeSession, openSession, showSession } from './endpoints/session.ts';
@@ -194,6 +195,7 @@ export const routes: Routes = {
     ['_purged_infos_limit', setting(showPurgedInfosLimit, setPurgedInfosLimit)],
     ['_purged_infos', database('list', { GET: purgedInfos })],
     ['_purge', database('server_admin', { POST: purge })],
+    ['_restore', database('server_admin', { POST: restoreDocuments, PUT: storePiece })],
     ['_quarantine', database('database_admin', { GET: showQuarantine, POST: decideQuarantine })],
     ['_conflicts', database('list', { GET: showConflicts, POST: settleConflict })],
     ['_collaborate', database('document', { GET: collaborate, POST: issueEditorToken })],

@@ -150,6 +150,8 @@ export interface DocumentHooks {
    * @throws TercetError `forbidden`, `unauthorized`, ...: nothing is written; in `_bulk_docs` an error of that row
    */
   beforeEdit(edit: JsonObject, principal: Principal): Promise<JsonObject>;
+  /** Takes the place of `beforeEdit` for a document of a backup. @throws TercetError */
+  beforeRestore?(document: JsonObject): void;
   /**
    * Called before the document of a request is looked up, so that a refusal does not show whether the document exists.
    * @throws TercetError when this user may not know about the document

@@ -37,6 +37,10 @@ export function templateHooks(checkReplication: (replication: JsonObject) => unk
       if (edit._deleted !== true) checkReplication(parseTemplate(edit).replication);
       return edit;
     },
+    // The backup may be of a cluster with more nodes. The databases of the template still need its function.
+    beforeRestore(document) {
+      if (document._deleted !== true) parseTemplate(document);
+    },
     beforeRead: (_, principal) => requireAdmin(principal),
     afterRead(document, principal) {
       requireAdmin(principal);

@@ -159,6 +159,8 @@ const ofAdmins: readonly Row[] = [
   ['POST /db/_compact', 'admin', 202, empty],
   ['POST /db/_view_cleanup', 'admin', 202, empty],
   ['POST /db/_purge', 'server', 201, body({ purged: [rev] })],
+  ['POST /db/_restore', 'server', 201, body({ docs: [] })],
+  ['PUT /db/_restore', 'server', 201, empty],
 ];
 
 /** `{other}` is a writer who sends no request. */

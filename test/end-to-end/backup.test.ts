@@ -258,15 +258,6 @@ test('one document comes back, and a changed one only when that is asked for', a
   });
 });
 
-test('a document that the database does not let come back counts as refused', async () => {
-  await ask(source, 'DELETE', `/ledger/d7?rev=${(await ask(source, 'GET', '/ledger/d7')).json._rev}`);
-  const validate_doc_update = 'function (doc) { if (doc.at === 7) throw { forbidden: "no sevens" }; }';
-  const { json } = await ask(source, 'PUT', '/ledger/_design/rules', { validate_doc_update });
-  const told = await tercet(source, 'restore', file, '--database', 'ledger', '--document', 'd7');
-  expect(told).toEqual({ code: 1, text: expect.stringContaining('no sevens') });
-  await ask(source, 'DELETE', `/ledger/_design/rules?rev=${json.rev}`);
-});
-
 test('many databases go through a pipe with their settings, and are reported in one line', async () => {
   const [from, to] = await Promise.all([harness.startNode(), harness.startNode()]);
   const names = Array.from({ length: 40 }, (_, at) => `userdb-${at}`);

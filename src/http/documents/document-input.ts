@@ -53,7 +53,7 @@ const emptyBody = Buffer.from('{}');
  * @throws TercetError `bad_request`, `doc_validation`, `illegal_docid`, `document_too_large`
  */
 export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: MadeBody): ParsedDocument {
-  const { jsonDepthMax, documentBytesMax } = exchange.services.http.limits;
+  const { jsonDepthMax } = exchange.services.http.limits;
   const documentLimits = {
     depthMax: jsonDepthMax,
     documentIdBytesMax: limits.documentIdBytesMax,
@@ -63,7 +63,7 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Mad
   if (!exchange.principal.isAdmin && isJsonObject(value)) refuseLongLists(value);
   if (madeBody instanceof TercetError) throw madeBody;
   const parsed = parseDocument(value, documentLimits, madeBody);
-  if (parsed.body.length > documentBytesMax)
+  if (parsed.body.length > exchange.contentLimits.documentBytesMax)
     throw failure('document_too_large', parsed.id, { limit: 'documentBytesMax' });
   return parsed;
 }
@@ -253,8 +253,8 @@ export function storeSent(
   content: BlobContent,
 ): Promise<BlobReference> {
   const room = roomOf(exchange, database);
-  const { services, writeOptions } = exchange;
-  return database.storeBlob(content, services.http.limits.attachmentBytesMax, { ...writeOptions, room });
+  const { contentLimits, writeOptions } = exchange;
+  return database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, room });
 }
 
 /**

@@ -27,15 +27,18 @@ export function longBody(exchange: Exchange, value: unknown): Promise<MadeBody> 
 }
 
 /** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
-async function makeBody({ services, tenant }: Exchange, document: JsonObject): Promise<MadeBody> {
-  const { documentBytesMax, jsonDepthMax } = services.http.limits;
+async function makeBody(
+  { contentLimits, services, tenant }: Exchange,
+  document: JsonObject,
+): Promise<MadeBody> {
+  const { jsonDepthMax } = services.http.limits;
   const pieces: Uint8Array[] = [];
   let length = 0;
   try {
     for (const part of canonicalParts(document, bodyNames(document), jsonDepthMax)) {
       pieces.push(Buffer.from(part));
       length += pieces.at(-1)!.length;
-      if (length > documentBytesMax) break;
+      if (length > contentLimits.documentBytesMax) break;
       await yieldIfDue(tenant);
     }
   } catch (cause) {

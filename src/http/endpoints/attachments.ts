@@ -129,7 +129,7 @@ export async function putAttachment(
 
 /** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */
 async function storeContent(exchange: Exchange, database: Database): Promise<BlobReference> {
-  const { attachmentBytesMax } = exchange.services.http.limits;
+  const { attachmentBytesMax } = exchange.contentLimits;
   const isCompressed = isGzip(exchange);
   const sent = streamSentBody(exchange, attachmentBytesMax);
   const compressed = isCompressed ? new MeasuredContent(sent) : undefined;

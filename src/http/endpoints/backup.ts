@@ -4,7 +4,7 @@
  *
  *     {"tercet_backup":1,"made_at":…,"databases":["_users","calendar"],…}
  *     {"database":"calendar","documents":2,"replication":…,"security":…}
- *     {"attachments":[{"name":"a.txt","length":5,…}]}                  of the next leaf, where it has any
+ *     {"attachments":[{"name":"a.txt",…}],"origin":{"stamp":…}}        of the next leaf, where it has either
  *     {"doc":{"_id":"a","_rev":"1-…","_revisions":…}}                  each leaf
  *     {"data":"aGVsbG8="}                                              the contents, one after the other
  *     {"local":{"_id":"_local/x",…}}
@@ -140,16 +140,17 @@ async function writeDatabase(
 }
 
 async function writeLeaf(lines: Lines, database: Database, document: DocumentRevision): Promise<void> {
-  if (document.attachments.length > 0) {
-    const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({
-      name,
-      content_type: contentType,
-      revpos,
-      digest,
-      length,
-    }));
-    lines.json({ attachments });
-  }
+  const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({
+    name,
+    content_type: contentType,
+    revpos,
+    digest,
+    length,
+  }));
+  const origin = { stamp: document.stamp, parents: document.parents, marks: database.marksOf(document) };
+  // Earlier releases refuse a line of a new kind, but skip a new member. So they can restore this backup too.
+  if (Object.values(origin).some((value) => value !== undefined)) lines.json({ attachments, origin });
+  else if (attachments.length > 0) lines.json({ attachments });
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
   for (const { blob } of document.attachments) {
     let rest = Buffer.alloc(0);

@@ -56,7 +56,7 @@ export async function readRelated<Admitted extends { readonly incoming: Incoming
   database: Database,
   admit: (value: JsonObject) => Promise<Admitted>,
 ): Promise<RelatedBody<Admitted>> {
-  const { attachmentBytesMax } = exchange.services.http.limits;
+  const { attachmentBytesMax } = exchange.contentLimits;
   const boundary = boundaryOf(exchange.header('content-type') ?? '');
   const body = streamBody(exchange, attachmentBytesMax * largestAttachmentsPerBody)[Symbol.asyncIterator]();
   const contents = new Map<string, BlobReference>();

@@ -182,7 +182,7 @@ export class LargeContents {
   }
 
   #begin(): Current {
-    const { attachmentBytesMax } = this.#exchange.services.http.limits;
+    const { attachmentBytesMax } = this.#exchange.contentLimits;
     const content = this.#database.blobs.arriving(attachmentBytesMax, roomOf(this.#exchange, this.#database));
     this.#contents.push(content);
     const isRefused = isDatabaseReader(this.#exchange.principal, this.#database.security());

@@ -184,7 +184,7 @@ export function parseBody(
 /** Keeps room for the values of a body until the request is answered. */
 function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeight) => void {
   const { parsedMemory } = exchange.shared;
-  const { documentBytesMax } = exchange.services.http.limits;
+  const { documentBytesMax } = exchange.contentLimits;
   // The widest object outside of documents is the body of `_revs_diff`.
   const [limit, membersMax] = !hasDocuments
     ? ['comparedRevisionsMax', limits.comparedRevisionsMax]

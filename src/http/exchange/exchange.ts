@@ -179,6 +179,8 @@ export class Exchange {
   heldBody: Buffer | undefined;
   /** Attachments of the body that went to the disk while it arrived. */
   contents: LargeContents | undefined;
+  /** The sizes up to which this request may write. Only a restore has others than the node. */
+  contentLimits: { readonly documentBytesMax: number; readonly attachmentBytesMax: number };
   trace: RequestTrace | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
@@ -191,6 +193,7 @@ export class Exchange {
     const target = parseTarget(request.url ?? '/');
     this.shared = shared;
     this.services = shared.services;
+    this.contentLimits = shared.services.http.limits;
     this.request = request;
     this.response = response;
     this.method = methodOf(request);

@@ -38,7 +38,7 @@ export interface LoggedRevision {
   readonly deleted: boolean;
   readonly attachments: readonly AttachmentStub[];
   readonly body: Uint8Array;
-  /** All parents of a merge. The cluster's log has them only for the merges of a rule. */
+  /** All parents of a merge. The cluster's log has them only for the merges of a rule, also restored ones. */
   readonly parents?: readonly Revision[] | undefined;
   readonly stamp?: Stamp | undefined;
   readonly marks?: string | undefined;

@@ -11,14 +11,14 @@ import type { LoggedRevision } from '../catalog/commands.ts';
 
 /**
  * A revision that the turn has just made, in the form that the log needs.
- * @param ofRegion whether the log is that of a region, which names all parents of a merge
+ * @param namesParents whether the entry names all parents of a merge, as that of a region always does
  */
 export function loggedRevision(
   turn: Turn,
   id: string,
   revision: Revision,
   path: RevisionPath | undefined,
-  ofRegion: boolean,
+  namesParents: boolean,
 ): readonly LoggedRevision[] {
   const head = turn.head(id);
   assert(head !== undefined, 'a written document has a head');
@@ -36,7 +36,7 @@ export function loggedRevision(
   const known = path === undefined ? ids.slice(0, 2) : ids;
   const { attachments, body, stamp } = record;
   const { deleted, parents } = node;
-  const merged = ofRegion && parents.length > 1 ? { parents } : undefined;
+  const merged = namesParents && parents.length > 1 ? { parents } : undefined;
   const stamped = stamp === undefined ? undefined : { stamp };
   const marks = turn.keepsMarks ? turn.marks(id, revision) : undefined;
   const marked = marks === undefined ? undefined : { marks };

@@ -226,10 +226,12 @@ export class LoggedWrites implements Writes {
         options.onOvertaken?.({ id: arrival.id, revision: arrival.revision, keptBy: keptBy.revision });
       // An overtaken revision and its tombstone are in one entry, so that no node ever shows the revision without the tombstone.
       const news = keptBy === undefined ? [arrival] : [arrival, keptBy];
+      // In the cluster's log, tombstones end the other sides of a client's merge. A restored merge keeps its parents.
+      const namesParents = this.#context.region !== undefined || arrival.from === undefined;
       return {
         outcome,
         logged: news.flatMap(({ id, revision, path }) =>
-          loggedRevision(turn, id, revision, path, this.#context.region !== undefined),
+          loggedRevision(turn, id, revision, path, namesParents),
         ),
       };
     };

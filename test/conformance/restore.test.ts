@@ -1,0 +1,325 @@
+/**
+ * The law of a restore: a backup and its restore give an equal database on every replica, whatever rule, template, quota or proxy
+ * there is. A backup has the contents of leaves, and of older revisions only the ids.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { backup } from '../../src/cli/backup.ts';
+import { restore } from '../../src/cli/restore.ts';
+import type { Database } from '../../src/database/database.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
+import type { TercetNode } from '../../src/node.ts';
+import { strategyNames } from '../../src/strategies.ts';
+import { createProxyServer } from '../proxy-server.ts';
+import { openWorld } from './replication-world.ts';
+import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
+
+const files = openWorld();
+const regions = ['east', 'east', 'west'];
+const patience = { timeout: 20_000 };
+const ownOnly = 'function (doc, old, user) { if (doc.by !== user.name) throw { forbidden: "not yours" }; }';
+const nothing = 'function () { throw { forbidden: "closed" }; }';
+
+let source: SharingWorld;
+/** Its limits are lower than those of the source. */
+let target: SharingWorld;
+let file: string;
+
+beforeAll(async () => {
+  const limits = { documentBytesMax: 20_000, attachmentBytesMax: 50_000 };
+  [source, target] = await Promise.all([openSharingWorld(regions), openSharingWorld(regions, { limits })]);
+  file = join(await files.directory(), 'backup');
+  for (const world of [source, target]) for (const name of ['anna', 'ben']) await world.addAccount(name);
+}, 60_000);
+afterAll(() => Promise.all([source.close(), target.close(), files.close()]));
+
+async function run(command: typeof restore, { url }: { readonly url: string }, ...words: readonly string[]) {
+  let text = '';
+  const printing = vi.spyOn(process.stderr, 'write').mockImplementation((line) => {
+    text += line;
+    return true;
+  });
+  try {
+    return { code: await command([file, '--url', url, '--user', 'root:word', ...words]), text };
+  } finally {
+    printing.mockRestore();
+  }
+}
+
+const succeeded = { code: 0, text: expect.any(String) };
+const backUp = async () => expect(await run(backup, source.nodes[0]!)).toEqual(succeeded);
+
+interface ProxyLimit {
+  readonly bytesMax: number;
+  readonly refusal: 'json' | 'html' | 'cut';
+}
+
+/** @param isOlder answers like a node of 0.4.0, which takes `_restore` for the id of a document */
+async function proxyTo(node: TercetNode, { bytesMax, refusal }: ProxyLimit, isOlder = false) {
+  const server = createProxyServer((incoming, response) => {
+    const { headers, method, url = '' } = incoming;
+    if (isOlder && url.endsWith('/_restore')) response.writeHead(405).end('{"error":"method_not_allowed"}');
+    else if (Number(headers['content-length'] ?? 0) <= bytesMax) {
+      const passed = request(node.url + url, { method, headers }, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+      );
+      incoming.pipe(passed.on('error', () => response.destroy()));
+    } else if (refusal === 'cut') incoming.destroy();
+    else response.writeHead(413).end(refusal === 'html' ? '<h1>Too large</h1>' : '{"error":"too_large"}');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+const shortened = (_: string, value: unknown) =>
+  typeof value === 'string' && value.length > 100 ? sha256(value) : value;
+
+/** Every leaf with its history, content, attachments, parents, marks, author and time. */
+async function leavesAt(world: SharingWorld, node: TercetNode, db: string, ids: readonly string[]) {
+  const headers = { ...world.loginOf('root'), accept: 'application/json' };
+  const read = async (path: string) =>
+    JSON.parse(await (await node.fetch(`/${db}/${path}`, { headers })).text(), shortened);
+  const { owners = [node.name] } = await read('_replication');
+  const holder = owners.includes(node.name) ? node : world.nodes.find(({ name }) => name === owners[0])!;
+  const leavesOf = async (id: string) => {
+    const { revisions = [] } = await read(`${id}?revisions=graph`);
+    const contents = await read(`${id}?open_revs=all&revs=true&attachments=true`);
+    // A tombstone that ends a merged branch may be stored or derived.
+    const leaves = (revisions as { leaf?: true; rev: Revision }[]).filter(
+      ({ leaf, rev }) => leaf && !/-0{16}/.test(rev),
+    );
+    const replica = holder.databases.get(db) as unknown as Database;
+    return { id, leaves, marks: leaves.map(({ rev }) => replica.marksOf({ id, revision: rev })), contents };
+  };
+  return Promise.all(ids.map(leavesOf));
+}
+
+const ids = ['0', 'A', 'tea'];
+const steps = fc.array(
+  fc.record({
+    id: fc.constantFrom(...ids),
+    by: fc.constantFrom('anna', 'ben'),
+    kind: fc.constantFrom('edit', 'edit', 'branch', 'branch', 'attach', 'long', 'delete'),
+    field: fc.constantFrom('a', 'b'),
+  }),
+  { minLength: 6, maxLength: 12 },
+);
+const proxyLimits = fc.record<ProxyLimit>({
+  bytesMax: fc.constantFrom(8_000, 70_000, Number.POSITIVE_INFINITY),
+  refusal: fc.constantFrom('json', 'html', 'cut'),
+});
+
+test.each([
+  { strategy: 'single-leader' },
+  { strategy: 'single-leader', resolver: 'last-write-wins' },
+  { strategy: 'multi-leader', resolver: 'merge' },
+  { strategy: 'multi-leader', resolver: 'last-write-wins' },
+  { strategy: 'leaderless', n: 2, resolver: 'merge' },
+  { strategy: 'leaderless', n: 2, resolver: 'last-write-wins' },
+])(
+  'a backup and its restore give an equal database: %j',
+  async (replication) => {
+    const cases = fc.record({ steps, limit: proxyLimits, isRuled: fc.boolean(), at: fc.nat(2) });
+    await source.setTemplate('law', { replication });
+    await target.setTemplate('law', { replication, bytes_max: 1_000, validate_doc_update: nothing });
+    await fc.assert(
+      fc.asyncProperty(cases, async ({ at, isRuled, limit, steps }) => {
+        // A person may create only a few databases in a minute.
+        const maker = `maker-${randomBytes(4).toString('hex')}`;
+        for (const world of [source, target]) await world.addAccount(maker);
+        const db = await source.create(maker, 'law');
+        const members = { names: [maker, 'anna', 'ben'], roles: [] };
+        await source.must('root', `PUT /${db}/_security`, {
+          ...(await source.must('root', `GET /${db}/_security`)),
+          members,
+        });
+        await source.caughtUp();
+        const first = source.nodes[0]!;
+        if (isRuled)
+          await source.must('root', `PUT /${db}/_design/rule`, { validate_doc_update: ownOnly }, first);
+        for (const [count, { by, field, id, kind }] of steps.entries()) {
+          const { json, status } = await source.as(by, `GET /${db}/${id}?revs=true`, undefined, first);
+          const { _revisions, ...present } = status === 200 ? json : {};
+          const doc = {
+            ...present,
+            _id: id,
+            by,
+            [field]: kind === 'long' ? `${count}`.repeat(30_000) : count,
+          };
+          if (kind === 'attach')
+            doc._attachments = { [field]: { data: randomBytes(90_000).toString('base64') } };
+          if (kind === 'delete') doc._deleted = true;
+          if (kind !== 'branch' || _revisions === undefined)
+            await source.must(by, `POST /${db}/_bulk_docs`, { docs: [doc] }, first);
+          else {
+            // A device has made another child of the winner's parent.
+            const { _attachments, _rev, ...content } = doc;
+            const path = { ..._revisions, ids: _revisions.ids.with(0, sha256(`${count}`).slice(0, 32)) };
+            const device = { user: by, ages: { [`${path.start}-${path.ids[0]} ${id}`]: 0 } };
+            const docs = [{ ...content, _revisions: path }];
+            await source.must(by, `POST /${db}/_bulk_docs`, { new_edits: false, docs, device }, first);
+          }
+        }
+        const everywhere = (world: SharingWorld) =>
+          Promise.all(world.nodes.map((node) => leavesAt(world, node, db, [...ids, '_design/rule'])));
+        // The rule for conflicts may still be at work. The backup counts once all replicas have been equal around it.
+        const before = await vi.waitFor(async () => {
+          const seen = await everywhere(source);
+          expect(seen).toEqual(seen.map(() => seen[0]));
+          await backUp();
+          expect(await everywhere(source)).toEqual(seen);
+          return seen;
+        }, patience);
+
+        expect(await run(restore, await proxyTo(target.nodes[at]!, limit), '--database', db)).toEqual(
+          succeeded,
+        );
+        await expect.poll(() => everywhere(target), patience).toEqual(before);
+        for (const who of ['anna', 'root'])
+          expect((await target.as(who, `PUT /${db}/later`, { by: who })).json.reason).toBe('closed');
+        for (const world of [source, target]) await world.must('root', `DELETE /${db}`);
+      }),
+      { numRuns: 3, endOnFailure: true },
+    );
+  },
+  120_000,
+);
+
+test.each(strategyNames)(
+  'a rule that came later refuses no document of a %s database, and guards other writes',
+  async (strategy) => {
+    const db = `orders-${strategy}`;
+    const node = source.nodes[1]!;
+    const ask = (line: string, body?: object) => source.must('root', line, body, node);
+    await ask(`PUT /${db}?strategy=${strategy}`);
+    await ask(`POST /${db}/_bulk_docs`, {
+      docs: Array.from({ length: 1_100 }, (_, n) => ({ _id: `o${n}`, n })),
+    });
+    await ask(`DELETE /${db}/o0?rev=${(await ask(`GET /${db}/o0`))._rev}`);
+    await backUp();
+    await ask(`PUT /${db}/o1`, { ...(await ask(`GET /${db}/o1`)), n: 'mistake' });
+    for (const id of ['o2', 'o3'])
+      await ask(`DELETE /${db}/${id}?rev=${(await ask(`GET /${db}/${id}`))._rev}`);
+    await ask(`PUT /${db}/_design/rule`, { validate_doc_update: nothing });
+    const restored = async (...words: readonly string[]) => {
+      const told = await run(restore, node, '--database', db, ...words);
+      expect(told).toEqual(succeeded);
+      return told.text;
+    };
+    expect(await restored('--document', 'o1', '--overwrite')).toContain('1 set back');
+    expect(await restored('--document', 'o2')).toContain('1 brought back');
+    expect(await restored('--revive')).toContain('1 brought back');
+    for (const n of [1, 2, 3]) expect(await ask(`GET /${db}/o${n}`)).toMatchObject({ n });
+
+    await backUp();
+    expect(await restored('--as', `${db}-copy`)).toContain('1,101 restored');
+    for (const name of [db, `${db}-copy`]) {
+      expect(await source.status('root', `PUT /${name}/later`, {}, node)).toBe(403);
+      await ask(`DELETE /${name}`);
+    }
+  },
+  60_000,
+);
+
+test('only a server admin has the way of a restore', async () => {
+  await source.setTemplate('closed', { validate_doc_update: nothing });
+  const db = await source.create('anna', 'closed');
+  const withToken = await source.guest('anna', db, 'manage');
+  const claiming = source.person(['_admin']);
+  const security = await source.must('root', `GET /${db}/_security`);
+  await source.must('root', `PUT /${db}/_security`, { ...security, admins: { names: ['ben'], roles: [] } });
+  await source.addAccount('stranger');
+  const docs = [{ _id: 'in', _rev: `1-${'a'.repeat(32)}` }];
+  for (const node of source.nodes) {
+    for (const who of [undefined, 'stranger', 'anna', 'ben', withToken, claiming]) {
+      for (const method of ['POST', 'PUT'])
+        expect([401, 403]).toContain(await source.status(who, `${method} /${db}/_restore`, { docs }, node));
+    }
+  }
+  const origins = [{ stamp: { ms: 1, counter: 0, node: 'n0/ben' } }];
+  const rows = await source.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs, origins });
+  expect(rows).toMatchObject([{ error: 'forbidden' }]);
+  await source.must('root', 'PUT /open');
+  await source.must('root', 'POST /open/_bulk_docs', { new_edits: false, docs });
+  const { history } = await source.must('root', 'POST /_replicate', { source: 'open', target: db });
+  expect(history[0]).toMatchObject({ docs_written: 0, doc_write_failures: 1 });
+  expect(await source.status('root', `GET /${db}/in`)).toBe(404);
+  expect(await source.must('root', `POST /${db}/_restore`, { docs, origins })).toEqual([]);
+  expect((await source.must('root', `GET /${db}/in?revisions=graph`)).revisions).toMatchObject([
+    { user: 'ben' },
+  ]);
+});
+
+test('large attachments and long local documents pass a proxy, or are named with the cause', async () => {
+  const [node] = source.nodes as [TercetNode];
+  const film = randomBytes(17_000_000);
+  await source.must('root', 'PUT /films');
+  await node.fetch('/films/one/film', { method: 'PUT', headers: source.loginOf('root'), body: film });
+  await source.must('root', 'PUT /films/_local/notes', { text: 'x'.repeat(1_100_000) });
+  await backUp();
+  await source.must('root', 'DELETE /films');
+  const through = async (bytesMax: number, name: string) =>
+    run(
+      restore,
+      await proxyTo(target.nodes[1]!, { bytesMax, refusal: 'html' }),
+      '--database',
+      'films',
+      '--as',
+      name,
+    );
+  for (const [name, bytesMax] of Object.entries({ whole: Number.POSITIVE_INFINITY, pieces: 1_048_576 })) {
+    expect(await through(bytesMax, name)).toEqual(succeeded);
+    const answer = await target.nodes[0]!.fetch(`/${name}/one/film`, { headers: target.loginOf('root') });
+    expect(film.equals(Buffer.from(await answer.arrayBuffer()))).toBe(true);
+    expect((await target.must('root', `GET /${name}/_local/notes`)).text).toHaveLength(1_100_000);
+    await target.must('root', `DELETE /${name}`);
+  }
+  expect(await through(500, 'never')).toEqual({
+    code: 1,
+    text: expect.stringMatching(/one: .* 413: <h1>Too large/),
+  });
+}, 60_000);
+
+test('a deletion that a leaderless database has forgotten is undone too', async () => {
+  const [node] = source.nodes as [TercetNode];
+  const ask = (line: string, body?: object) => source.must('root', line, body, node);
+  await ask('PUT /memos?strategy=leaderless');
+  const { rev } = await ask('PUT /memos/old?w=3', { n: 1 });
+  await backUp();
+  const { rev: dead } = await ask(`DELETE /memos/old?w=3&rev=${rev}`);
+  for (const each of source.nodes)
+    await each.databases.get('memos').leaderless?.forgetTombstones(new Map([['old', [dead]]]));
+  expect((await run(restore, node, '--database', 'memos', '--document', 'old')).text).toContain(
+    '1 brought back',
+  );
+  expect(await ask('GET /memos/old')).toMatchObject({ n: 1 });
+});
+
+test('a template that asks for more nodes than the cluster has comes back', async () => {
+  await source.setTemplate('wide', { replication: { strategy: 'leaderless', n: 3 } });
+  await backUp();
+  const alone = await openSharingWorld([undefined]);
+  onTestFinished(alone.close);
+  expect(await run(restore, alone.nodes[0]!, '--database', '_templates')).toEqual(succeeded);
+  await alone.must('root', 'GET /_templates/_design/wide');
+}, 60_000);
+
+test('a node of an older release ends the restore with the remedy', async () => {
+  await backUp();
+  const older = await proxyTo(
+    target.nodes[0]!,
+    { bytesMax: Number.POSITIVE_INFINITY, refusal: 'json' },
+    true,
+  );
+  expect(await run(restore, older, '--database', '_users')).toEqual({
+    code: 1,
+    text: expect.stringContaining('Upgrade all nodes'),
+  });
+});
