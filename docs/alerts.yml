@@ -30,6 +30,22 @@ groups:
         for: 30m
         annotations:
           summary: "{{ $labels.instance }} has been lacking data for half an hour: /readyz?verbose says which"
+      - alert: TercetDatabaseUnreadable
+        expr: max by (database) (tercet_database_at_risk{risk=~"unreachable|unreadable"}) == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.database }} cannot be read: bring back the owners that tercet status names"
+      - alert: TercetTooFewCopies
+        expr: max by (database) (tercet_database_at_risk{risk="few_copies"}) == 1
+        for: 30m
+        annotations:
+          summary: "{{ $labels.database }} has too few copies: start or remove silent nodes, and the cluster adds them"
+      # Leave this rule out if you keep single copies on purpose.
+      - alert: TercetSingleCopy
+        expr: max by (database) (tercet_database_at_risk{risk=~"one_copy|local"}) == 1
+        for: 1h
+        annotations:
+          summary: "One lost disk would destroy {{ $labels.database }}: tercet status says how to add a copy"
       - alert: TercetRegionLearnerWaits
         expr: max by (region) (tercet_region_learners) > 0
         for: 1h

@@ -2,6 +2,7 @@
 
 import type { Overview, OverviewNode } from '../overview/core/overview.ts';
 import { english } from '../overview/core/sentences.ts';
+import { hasFault, shortfallsIn } from '../overview/core/shortfalls.ts';
 import { isWell, type SeenNode, type ShownCluster } from '../overview/core/status-answers.ts';
 import { verdictOf } from '../overview/core/verdict.ts';
 import { shortMoment } from '../overview/short-moment.ts';
@@ -16,7 +17,8 @@ const statusFlags = {
 } as const satisfies FlagTable;
 
 const story = `Shows the state of all nodes and regions. Exits with 1 when the cluster or a region has no leader, when a region does not
-answer another one, or when --peers names nodes that are in different groups; otherwise with 0.`;
+answer another one, when --peers names nodes that are in different groups, or when a database cannot be read or has
+too few copies; otherwise with 0.`;
 
 const closing = `  tercet status
   tercet status --url http://10.0.0.2:5984 --user anna:secret`;
@@ -41,7 +43,8 @@ export async function status(argv: readonly string[]): Promise<number> {
       ? `${JSON.stringify(seen, null, 2)}\n`
       : `${verdictText(overview)}\n\n${statusText(seen, { isStyled: isStyled() })}`;
     process.stdout.write(text);
-    return isWell(seen) ? 0 : 1;
+    const shortfalls = shortfallsIn(overview);
+    return isWell(seen) && !(shortfalls && hasFault(shortfalls)) ? 0 : 1;
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
     process.stderr.write(`tercet: ${error.message}\n`);

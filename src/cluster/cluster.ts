@@ -109,7 +109,7 @@ export class Cluster extends Leadership implements ClusterServices {
     return this.#group.renewedDisk();
   }
 
-  committedMembership(): object | undefined {
+  committedMembership(): ReturnType<Group['committedMembership']> {
     return this.#group.committedMembership();
   }
 

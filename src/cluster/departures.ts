@@ -104,15 +104,16 @@ export class NodeDepartures implements Departures {
     const kinds = new Map(members().map(({ kind, name }) => [name, kind]));
     const owned: Owned[] = [];
     await eachSideBySide(databases.names(), askedAtOnce, async (database) => {
-      const { owners = [], standIns = [] } = leaderless.place(database) ?? {};
+      const { owners = [], standIns = [], wanted = 0 } = leaderless.place(database) ?? {};
       if (!owners.includes(node)) return;
       const standings = asksOwners ? await leaderless.standingsOf(database) : undefined;
       const hasSuccessor = standIns.some((name) => name !== node && kinds.get(name) === 'voter');
+      const isToGrow = owners.length === 1 && wanted > 1;
       owned.push({
         database,
         otherOwners: owners.filter((owner) => owner !== node),
         whole: owners.filter((owner) => standings?.get(owner)?.isWhole === true),
-        awaitsOwner: hasSuccessor && owners.some((owner) => !kinds.has(owner)),
+        awaitsOwner: hasSuccessor && (isToGrow || owners.some((owner) => !kinds.has(owner))),
       });
     });
     return owned;

@@ -5,10 +5,12 @@ import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
 import type { Services } from '../services/services.ts';
 import type { StrategyName } from '../strategies.ts';
-import type { CountedNeed, Health, Need } from './core/overview.ts';
+import type { CountedNeed, Health, Need, Placement, SomeDatabases } from './core/overview.ts';
+import { namesMax } from './core/shortfalls.ts';
 import { sparing } from './sparing.ts';
 
 const roomMsMax = 100;
+const noDatabases: SomeDatabases = { databases: 0, names: [] };
 
 interface HealthContext {
   readonly services: Services;
@@ -20,6 +22,7 @@ export function healthReader({ clock, services, transport }: HealthContext): () 
   const { leaderless, node, replications } = services;
   const counted = sparing({ clock, databases: services.databases }, () => ({
     ...ofDatabases(services),
+    ...copiesOf(services),
     counted_at: new Date(clock.now()).toISOString(),
   }));
   let room: Health['room'] = null;
@@ -81,6 +84,29 @@ function ofDatabases(services: Services): Pick<Health, 'changes' | 'databases' |
     needs.set(key, { ...alike, databases: alike.databases + 1 });
   }
   return { changes, databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
+}
+
+function copiesOf({ databases, leaderless }: Services): Pick<Health, 'local' | 'placements'> {
+  const placements = new Map<string, Placement>();
+  let local = noDatabases;
+  for (const name of databases.names()) {
+    const place = leaderless?.place(name);
+    if (place === undefined) {
+      if (databases.replication(name).reference === undefined && !name.startsWith('_'))
+        local = withDatabase(local, name);
+      continue;
+    }
+    const counts = { owners: place.owners.toSorted(), wanted: place.wanted, r: place.settings.r };
+    const key = JSON.stringify(counts);
+    const alike = placements.get(key) ?? { ...noDatabases, filling: noDatabases };
+    const filling = place.isOwner && !place.isWhole ? withDatabase(alike.filling, name) : alike.filling;
+    placements.set(key, { ...counts, ...withDatabase(alike, name), filling });
+  }
+  return { local, placements: [...placements.values()] };
+}
+
+function withDatabase({ databases, names }: SomeDatabases, name: string): SomeDatabases {
+  return { databases: databases + 1, names: names.length < namesMax ? [...names, name] : names };
 }
 
 function needOf({ databases, leaderless }: Services, name: string): Need | undefined {

@@ -51,7 +51,7 @@ export interface Owned {
   readonly otherOwners: readonly string[];
   /** The owners that say that they have all documents. */
   readonly whole: readonly string[];
-  /** Whether an owner has left the cluster, and a voter is still to take its place. */
+  /** Whether a voter is still to become an owner: in the place of one that has left, or beside the only one. */
   readonly awaitsOwner: boolean;
 }
 
@@ -167,7 +167,7 @@ function* lacksOf(
 /** A leaderless database must not be lost with the node, nor have fewer copies than it could. */
 function* checkOwners(staying: readonly string[]): Steps<Obstacle | undefined> {
   const owned = yield* perform({ kind: 'survey', asksOwners: staying.length > 0 });
-  const alone = owned.filter(({ otherOwners }) => otherOwners.length === 0);
+  const alone = owned.filter(({ awaitsOwner, otherOwners }) => otherOwners.length === 0 && !awaitsOwner);
   const behind = owned.filter(({ awaitsOwner, otherOwners, whole }) => {
     const others = otherOwners.filter((owner) => staying.includes(owner));
     return awaitsOwner || others.length === 0 || others.some((owner) => !whole.includes(owner));

@@ -349,10 +349,8 @@ export interface CopyProgressService {
   filling(): readonly FillingDatabase[];
 }
 
-/** Changes the owners of leaderless databases when the cluster changes. Runs on the leader only. */
+/** Changes the owners of leaderless databases. Runs on the leader only. */
 export interface OwnersService {
-  /** Called when a node became a voter. Databases that all voters hold get the new one as an owner, up to three owners. */
-  welcome(node: string): void;
   /** Adds an owner, which the other owners then fill. @throws TercetError `bad_request`, `service_unavailable` */
   add(database: string, node: string): Promise<void>;
 }

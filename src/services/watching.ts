@@ -2,6 +2,7 @@
 
 import type { ClusterEvent } from '../overview/core/events.ts';
 import type { Overview } from '../overview/core/overview.ts';
+import type { Shortfalls } from '../overview/core/shortfalls.ts';
 import type { Step, Subject, Trace } from '../traces/core/trace.ts';
 
 export interface ReportWish {
@@ -29,6 +30,8 @@ export interface Traces {
 
 export interface Watching {
   overview(wish: ReportWish): Promise<Overview>;
+  /** The databases that cannot be read or lack copies, by an overview of this moment. */
+  shortfalls(): Promise<Shortfalls | undefined>;
   readonly events: ClusterEvents;
   /** Looks for changes that no part of the node announces. */
   look(): void;

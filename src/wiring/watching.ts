@@ -2,6 +2,7 @@
 
 import { shownCluster } from '../http/endpoints/cluster.ts';
 import type { Region } from '../multi-leader/regions/region.ts';
+import { shortfallsIn } from '../overview/core/shortfalls.ts';
 import type { ShownCluster } from '../overview/core/status-answers.ts';
 import { EventLog } from '../overview/event-log.ts';
 import { healthReader } from '../overview/health.ts';
@@ -41,5 +42,6 @@ export function watch(parts: WatchedServices, { inbox, transport }: Network): Wa
       };
     },
   });
-  return { overview, events, look: lookClosely };
+  const shortfalls = async () => shortfallsIn(await overview({ limit: 0 }));
+  return { overview, shortfalls, events, look: lookClosely };
 }

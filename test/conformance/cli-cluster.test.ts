@@ -31,7 +31,12 @@ function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode
           cluster: shownCluster(services, services.cluster!, limit) as ShownCluster,
         }),
       });
-      return { overview, events: new EventLog({ self: name, clock, random }), look: () => {} };
+      return {
+        overview,
+        shortfalls: async () => undefined,
+        events: new EventLog({ self: name, clock, random }),
+        look: () => {},
+      };
     },
   });
 }

@@ -73,9 +73,6 @@ export async function changeNodes(exchange: Exchange, cluster: ClusterServices):
     await onLeader(exchange, cluster, async () => {
       const replaced = exchange.query.get('replaces');
       const promoted = await cluster.nodes.promote(name, replaced, partner);
-      const hasGrown = cluster.status().members.find((each) => each.name === replaced)?.kind !== 'learner';
-      if (hasGrown) exchange.services.owners?.welcome(name);
-      if (partner !== undefined) exchange.services.owners?.welcome(partner);
       sendJson(exchange, 200, shownAdmission(promoted));
     });
     return;
@@ -83,7 +80,6 @@ export async function changeNodes(exchange: Exchange, cluster: ClusterServices):
   const node = await readNewNode(exchange);
   await onLeader(exchange, cluster, async () => {
     const added = await cluster.nodes.add(node, partner);
-    if (partner !== undefined) exchange.services.owners?.welcome(partner);
     sendJson(exchange, 201, shownAdmission(added));
   });
 }

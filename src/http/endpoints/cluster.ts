@@ -164,7 +164,24 @@ async function promote(exchange: Exchange, cluster: ClusterServices): Promise<vo
   const dryRun = switched(exchange, wanted, 'dry_run');
   const force = switched(exchange, wanted, 'force');
   if (node !== exchange.services.node.name) return askNode(exchange, node);
-  sendJson(exchange, 200, await cluster.promote({ dryRun, force }));
+  // The leader changes owners right after the promotion, so the databases are looked at before it.
+  const unreadable = force ? await unreadableAfterForce(exchange) : {};
+  sendJson(exchange, 200, { ...(await cluster.promote({ dryRun, force })), ...unreadable });
+}
+
+/** A forced leader lowers the quorums of a database to the owners that remain. Without any owner, the database stays away. */
+async function unreadableAfterForce({ services }: Exchange): Promise<object> {
+  const shortfalls = await services.watching?.shortfalls();
+  if (shortfalls === undefined) return {};
+  const { unreachable, unreadable } = shortfalls;
+  const shown = ({ databases, names }: typeof unreachable) =>
+    databases > names.length ? [...names, `and ${databases - names.length} more`] : names;
+  const remedy = `bring back ${unreachable.missing.join(', ')}, or delete each unreadable database and restore it from a backup`;
+  return {
+    unreadable: shown(unreachable),
+    ...(unreachable.databases > 0 && { remedy }),
+    unreadable_for_seconds: shown(unreadable),
+  };
 }
 
 /** Forwards the request to the node that is to lead, because only that node can stand for election. */

@@ -34,6 +34,7 @@ export async function metrics(exchange: Exchange): Promise<void> {
     ...(cluster === undefined ? [] : ofGroup(cluster)),
     ...ofRegion(exchange.services),
     ...ofSilence(exchange.services),
+    ...(await ofShortfalls(exchange.services)),
     ...(leaderless === undefined ? [] : ofLeaderless(leaderless.figures())),
   ];
   const text = families.flatMap(lines).join('\n');
@@ -299,6 +300,24 @@ function ofSilence(services: Services): Family[] {
       ...samples('region', silenceOfRegions(services)),
     ),
   ].filter((family) => family.samples.length > 0);
+}
+
+async function ofShortfalls({ watching }: Services): Promise<Family[]> {
+  const shortfalls = Object.entries((await watching?.shortfalls()) ?? {});
+  return [
+    gauge(
+      'databases_at_risk',
+      'Databases that cannot be read or lack copies, by the kind of risk.',
+      ...shortfalls.map(([risk, { databases }]) => ({ labels: { risk }, value: databases })),
+    ),
+    gauge(
+      'database_at_risk',
+      '1 for the first few databases of each risk.',
+      ...shortfalls.flatMap(([risk, { names }]) =>
+        names.map((database) => ({ labels: { database, risk }, value: 1 })),
+      ),
+    ),
+  ].filter(({ samples }) => samples.length > 0);
 }
 
 function ofLeaderless({ hints, hintsPending, phi, readRepairs, rounds }: LeaderlessFigures): Family[] {

@@ -5,6 +5,7 @@
 
 import type { LeaderlessPreset, LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { presets, replicasDefault, timesDefault } from '../../leaderless/core/presets.ts';
+import { wantedWith } from '../../leaderless/core/wanted-owners.ts';
 import { majorityOf } from '../../replication/quorum.ts';
 import { oneOf, type Parameters, trueOrFalse, wholeNumber } from './parameters.ts';
 
@@ -51,6 +52,7 @@ export function leaderlessSettings(
     replicasOf(parameters, Math.max(nodes, present?.n ?? 0)) ??
     present?.n ??
     Math.min(replicasDefault, nodes);
+  const nWanted = n === present?.n ? present.nWanted : wantedWith({ n, voters: nodes });
   const majority = majorityOf(n);
   // A majority stays one when `n` changes.
   const kept = (count?: number) => (present && count === majorityOf(present.n) ? undefined : count);
@@ -58,6 +60,7 @@ export function leaderlessSettings(
   const settings: LeaderlessSettings = {
     preset,
     n,
+    ...(nWanted !== undefined && { nWanted }),
     r: upToN('r', 1) ?? kept(present?.r) ?? majority,
     w: upToN('w', 1) ?? kept(present?.w) ?? majority,
     pr: upToN('pr', 0) ?? present?.pr ?? 0,

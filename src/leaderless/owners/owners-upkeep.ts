@@ -1,12 +1,12 @@
 /**
- * Leaderless databases follow the cluster: the leader replaces owners that were removed, and adds new voters up to three
- * owners.
+ * Leaderless databases follow the cluster: the leader compares the owners of each with the voters, replaces owners that were
+ * removed, and adds owners up to the wanted number. It remembers nothing, so any leader goes on where another one stopped.
  *
- *     carts: n1           n4 becomes a voter             carts: n1 n4       every voter had it, so the new one has it, up to three
+ *     carts: n1           n4 becomes a voter             carts: n1 n4       three owners are wanted
  *     carts: n1 n2 n3     n1 is removed, n4 has none     carts: n4 n2 n3    another voter takes the place
- *     carts: n1 n4        n1 is removed, no spare voter  carts: n4          writes would never be confirmed again
+ *     carts: n1 n4        n1 is removed, no spare voter  carts: n4          no quorum would ever be met again
  *
- * Owners that a user chose stay as long as they are members. A change that fails, because a node does not answer, is tried
+ * Owners stay as long as they are members. A change that fails, because a node does not answer, is tried
  * again. Otherwise the leader looks at a database only after its settings or the members changed.
  */
 
@@ -22,7 +22,7 @@ import type { LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices, OwnersService } from '../../services/services.ts';
 import { beforeOwnerMore, withOwnerLess, withOwnerMore } from '../core/changing-owners.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { replicasDefault } from '../core/presets.ts';
+import { ownersWanted, wantedWith } from '../core/wanted-owners.ts';
 
 const lookEveryMs = 1_000;
 /** Changes of databases at the same time share the fsyncs of the log. */
@@ -30,6 +30,7 @@ const changedAtOnce = 64;
 
 /** The group, whose log lists the owners. */
 interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 'status'> {
+  committedMembership(): { readonly index: number } | undefined;
   changeOwners(
     name: string,
     change: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
@@ -39,7 +40,7 @@ interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 's
 export interface OwnersUpkeepContext {
   readonly cluster: OwnersLog;
   readonly databases: Pick<Databases, 'follow' | 'names' | 'replication'>;
-  readonly leaderless: Pick<LeaderlessServices, 'confirmRemoved' | 'place'>;
+  readonly leaderless: Pick<LeaderlessServices, 'confirmRemoved' | 'place' | 'standingsOf'>;
   /** Whether every member with documents has applied the group's decisions so far. */
   readonly isHeard: () => Promise<boolean>;
   readonly clock: Clock;
@@ -57,13 +58,13 @@ interface Owned {
 interface Look {
   readonly members: readonly string[];
   readonly voters: readonly string[];
+  /** The index of the log since which the members have been the same. */
+  readonly membersSince: number;
   readonly isHeard: () => Promise<boolean>;
 }
 
 export class OwnersUpkeep implements OwnersService {
   readonly #context: OwnersUpkeepContext;
-  /** New voters that are to become owners, by database. */
-  readonly #welcomed = new Map<string, Set<string>>();
   /** Names of the databases that the next look covers. */
   readonly #due = new Set<string>();
   readonly #stopFollowing: () => void;
@@ -100,16 +101,6 @@ export class OwnersUpkeep implements OwnersService {
     await this.#work;
   }
 
-  welcome(newcomer: string): void {
-    const voters = this.#voters().filter((name) => name !== newcomer);
-    for (const { name, owners, settings } of this.#owned(this.#context.databases.names())) {
-      const isOnAll = voters.length === owners.length && owners.every(({ node }) => voters.includes(node));
-      if (!isOnAll || settings.n >= replicasDefault) continue;
-      this.#welcomed.set(name, (this.#welcomed.get(name) ?? new Set()).add(newcomer));
-      this.#due.add(name);
-    }
-  }
-
   async add(database: string, node: string): Promise<void> {
     const [owned] = this.#owned([database]);
     if (owned === undefined) throw failure('bad_request', 'The database has no owners that were chosen.');
@@ -136,6 +127,7 @@ export class OwnersUpkeep implements OwnersService {
     const look: Look = {
       members: cluster.status().members.map(({ name }) => name),
       voters: this.#voters(),
+      membersSince: cluster.committedMembership()?.index ?? Number.POSITIVE_INFINITY,
       isHeard: () => (heard ??= this.#context.isHeard()),
     };
     await eachSideBySide(due, changedAtOnce, async (owned) => {
@@ -157,14 +149,10 @@ export class OwnersUpkeep implements OwnersService {
   }
 
   /** Makes at most one change. */
-  async #look(owned: Owned, { isHeard, members, voters }: Look): Promise<'settled' | 'again'> {
+  async #look(owned: Owned, look: Look): Promise<'settled' | 'again'> {
     const { cluster, leaderless } = this.#context;
     const { name, settings } = owned;
-    const change = async (nodes: readonly string[], changed: LeaderlessSettings) => {
-      if (!(await isHeard())) throw failure('service_unavailable', 'Not every node answers.');
-      if (this.#isCurrent(owned)) await cluster.changeOwners(name, { nodes, settings: changed });
-      return 'again' as const;
-    };
+    const { members, voters } = look;
     const owners = owned.owners.map(({ node }) => node);
     const spare = voters.filter((node) => !owners.includes(node));
     const staying = owners.filter((node) => members.includes(node));
@@ -176,24 +164,45 @@ export class OwnersUpkeep implements OwnersService {
       if (by !== undefined) {
         const replacement = { node: gone, by };
         await cluster.replaceOwner(name, replacement, () => leaderless.confirmRemoved(name, replacement));
-      } else if (staying.length < settings.w)
-        return change(
-          owners.filter((node) => node !== gone),
-          withOwnerLess(settings),
-        );
+      } else if (staying.length < Math.max(settings.r, settings.w)) {
+        await mustBeHeard(look);
+        const nodes = owners.filter((node) => node !== gone);
+        return this.#change(owned, nodes, withOwnerLess(settings));
+      }
       // A new voter becomes a stand-in a moment later.
       return spare.length > 0 ? 'again' : 'settled';
     }
-    const newcomer = [...(this.#welcomed.get(name) ?? [])].find((node) => spare.includes(node));
-    if (newcomer === undefined || settings.n >= replicasDefault) {
-      // A node may have been welcomed since the look began.
-      if (!this.#due.has(name)) this.#welcomed.delete(name);
-      return 'settled';
+    return spare.length > 0 && settings.n < ownersWanted(settings) ? this.#grow(owned, look) : 'settled';
+  }
+
+  /** Takes one step towards a further owner. */
+  async #grow(owned: Owned, look: Look): Promise<'settled' | 'again'> {
+    const { databases, leaderless } = this.#context;
+    const { name, settings } = owned;
+    const { reference = 0, switching } = databases.replication(name);
+    // A switch chooses the owners anew, and its end makes the database due again.
+    if (switching !== undefined) return 'settled';
+    const owners = owned.owners.map(({ node }) => node);
+    // A database of an earlier release that is younger than the membership could have had more owners, so its `n` is a choice.
+    if (settings.nWanted === undefined && reference > look.membersSince) {
+      const nWanted = wantedWith({ n: settings.n, voters: look.voters.length });
+      return this.#change(owned, owners, { ...settings, nWanted });
     }
+    await mustBeHeard(look);
+    // The next counts may need an answer of each present owner, and an owner that is being filled answers no read.
+    const standings = await leaderless.standingsOf(name);
+    if (!owners.every((node) => standings.get(node)?.isWhole)) return 'again';
+    const newcomer = leaderless.place(name)?.standIns.find((node) => look.voters.includes(node));
+    if (newcomer === undefined) return 'again';
     const before = beforeOwnerMore(settings);
-    return before === undefined
-      ? change([...owners, newcomer], withOwnerMore(settings))
-      : change(owners, before);
+    if (before !== undefined) return this.#change(owned, owners, before);
+    this.#log.info({ database: name, owner: newcomer }, 'a database gets a further owner');
+    return this.#change(owned, [...owners, newcomer], withOwnerMore(settings));
+  }
+
+  async #change(owned: Owned, nodes: readonly string[], settings: LeaderlessSettings): Promise<'again'> {
+    if (this.#isCurrent(owned)) await this.#context.cluster.changeOwners(owned.name, { nodes, settings });
+    return 'again';
   }
 
   /** Whether the members and the database are the same as when the look began. */
@@ -223,4 +232,8 @@ export class OwnersUpkeep implements OwnersService {
       .members.filter(({ kind }) => kind === 'voter')
       .map(({ name }) => name);
   }
+}
+
+async function mustBeHeard({ isHeard }: Look): Promise<void> {
+  if (!(await isHeard())) throw failure('service_unavailable', 'Not every node answers.');
 }

@@ -18,6 +18,7 @@ const set: ReplicaSet<OwnedDatabase> = {
   since: '',
   owners: ['n1', 'n2', 'n3'],
   standIns: [],
+  wanted: 3,
   isOwner: true,
   isWhole: true,
 };

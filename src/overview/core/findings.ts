@@ -5,7 +5,8 @@
 
 import { diskCodeInWords } from '../../error-words.ts';
 import type { DiskCode } from '../../errors.ts';
-import type { OverviewNode } from './overview.ts';
+import type { OverviewNode, SomeDatabases } from './overview.ts';
+import type { Shortfalls } from './shortfalls.ts';
 import { type AnsweringNode, namesOf, type Situation, unmetNeeds, writersIn } from './situation.ts';
 
 /** The facts that a sentence may name. */
@@ -14,9 +15,10 @@ export interface Found {
   /** A second name or text: a region, another node, or a reason that a node gave. */
   readonly other?: string | undefined;
   readonly silentMs?: number | undefined;
+  readonly databases?: SomeDatabases;
 }
 
-type Rule = (situation: Situation) => Found | undefined | false;
+type Rule = (situation: Situation, shortfalls: Shortfalls) => Found | undefined | false;
 
 /** A follower under load is always a moment behind. */
 export const lagMsMax = 5_000;
@@ -99,6 +101,9 @@ const rules = {
   ownerRemoved: where(({ cluster }) => cluster.filling?.includes('takes the place of')),
   filling: where(({ cluster }) => cluster.filling),
   idle: where(({ cluster }) => cluster.kind === null && !cluster.disk),
+  unreachable: short('unreachable'),
+  unreadable: short('unreadable'),
+  fewCopies: short('few_copies'),
   diskLow: where(({ health }) => health?.room && isLow(health.room)),
   lagging: ({ answering, view }) => {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
@@ -149,10 +154,10 @@ const consequences: readonly Cause[] = [
 /** Each of these says that no leader answers, so the first one is enough. */
 const vacancies: readonly Cause[] = ['onlyWitnesses', 'minority', 'notAppointed', 'leaderSilent', 'electing'];
 
-export function findingsOf(situation: Situation): readonly Finding[] {
+export function findingsOf(situation: Situation, shortfalls: Shortfalls): readonly Finding[] {
   const findings: Finding[] = [];
   for (const [cause, rule] of Object.entries(rules) as [Cause, Rule][]) {
-    const found = rule(situation);
+    const found = rule(situation, shortfalls);
     const isSaid = vacancies.includes(cause) && findings.some((each) => vacancies.includes(each.cause));
     if (!found || isSaid) continue;
     const isNew = (name: string) => findings.every(({ nodes }) => !nodes.includes(name));
@@ -187,6 +192,11 @@ function refusalAmong(answering: readonly AnsweringNode[]): Found | undefined {
 
 function where(isSo: (node: AnsweringNode) => unknown): Rule {
   return ({ answering }) => some(answering.filter(isSo));
+}
+
+function short(kind: keyof Shortfalls): Rule {
+  return (_, { [kind]: shortfall }) =>
+    shortfall.databases > 0 && { nodes: shortfall.missing, databases: shortfall };
 }
 
 function disks(code: DiskCode): Rule {

@@ -59,6 +59,26 @@ export interface Health {
   /** The number of databases, without those of the system. */
   readonly databases: Readonly<Partial<Record<StrategyName, number>>>;
   readonly needs: readonly CountedNeed[];
+  /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor `local`. */
+  readonly placements?: readonly Placement[];
+  /** The databases that this node has outside of the cluster's catalog. */
+  readonly local?: SomeDatabases;
+}
+
+/** A number of databases, and the first few of their names. */
+export interface SomeDatabases {
+  readonly databases: number;
+  readonly names: readonly string[];
+}
+
+/** The leaderless databases that have the same owners and counts. */
+export interface Placement extends SomeDatabases {
+  readonly owners: readonly string[];
+  /** The number of owners that they get when the cluster has enough voters. */
+  readonly wanted: number;
+  readonly r: number;
+  /** Those of them whose replica on the reporting node is bootstrapping. */
+  readonly filling: SomeDatabases;
 }
 
 /** The nodes that must confirm a write, for a database that a majority may not satisfy. */

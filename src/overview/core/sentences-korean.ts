@@ -103,6 +103,18 @@ export const korean: Sentences = {
       `${nodes} 노드가 클러스터에 참여하지 않고 있습니다.`,
       '계속되면 노드의 로그를 확인하세요.',
     ],
+    unreachable: ({ databases, nodes }) => [
+      `${databases} 데이터베이스의 어느 복제본에도 닿지 못합니다.`,
+      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스를 삭제하고 백업에서 복원하세요.`,
+    ],
+    unreadable: ({ databases, nodes }) => [
+      `${databases} 데이터베이스에서 응답하는 복제본이 모자랍니다.`,
+      `${nodes ? `${nodes} 노드를 되살리거나, 돌아오지 않을 노드는 \`tercet node remove\` 명령으로 제거하세요.` : '새 소유 노드가 따라잡을 때까지 기다리세요.'} 그동안 \`?r=1\` 옵션으로 복제본 하나를 읽을 수 있지만 오래된 값일 수 있습니다.`,
+    ],
+    fewCopies: ({ databases }) => [
+      `${databases} 데이터베이스의 복제본이 모자랍니다.`,
+      '모든 노드가 응답하면 클러스터가 복제본을 추가합니다. 응답 없는 노드를 시작하거나, 돌아오지 않을 노드는 `tercet node remove` 명령으로 제거하세요.',
+    ],
     diskLow: ({ nodes }) => [
       `${nodes} 노드의 디스크가 거의 찼습니다.`,
       '공간을 확보하거나 데이터베이스를 컴팩션하세요.',
@@ -167,6 +179,14 @@ export const korean: Sentences = {
     `${node} 노드를 통해서는 단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.`,
   multiLeaderWrites: (node) => `다중 리더 데이터베이스에는 ${node} 노드를 통해 계속 쓸 수 있습니다.`,
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
+  more: (count) => ` 외 ${count}개`,
+  noReads: (databases) => `${databases} 데이터베이스를 읽을 수 없습니다.`,
+  singleCopy: {
+    one_copy: (databases) =>
+      `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch DATABASE leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,
+    local: (databases) =>
+      `디스크 하나를 잃으면 한 노드에만 있는 ${databases} 데이터베이스가 사라집니다. \`PUT /DATABASE?strategy=multi-leader\` 요청을 리더에 보내면 복제본이 생깁니다.`,
+  },
   unconfirmed: (database, more) =>
     `${database}${more > 0 ? ` 외 ${more}개` : ''} 데이터베이스의 쓰기를 확인해 줄 노드가 모자랍니다.`,
 };

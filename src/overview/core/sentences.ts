@@ -7,6 +7,7 @@ interface Named {
   readonly isOne: boolean;
   readonly other: string;
   readonly since: string;
+  readonly databases: string;
 }
 
 export type Sentences = typeof english;
@@ -103,6 +104,18 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
     `${is(named)} not taking part in the cluster.`,
     "If that lasts, the node's log says why.",
   ],
+  unreachable: ({ databases, nodes }) => [
+    `No copy of ${databases} is in reach.`,
+    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, delete each database and restore it from a backup.`,
+  ],
+  unreadable: ({ databases, nodes }) => [
+    `Too few copies of ${databases} answer.`,
+    `${nodes ? `Bring back ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.` : 'Wait until the new owners have caught up.'} Until then, a read with \`?r=1\` shows one copy, which may be stale.`,
+  ],
+  fewCopies: ({ databases }) => [
+    `There are too few copies of ${databases}.`,
+    'The cluster adds them while all its nodes answer. Start silent nodes, or use `tercet node remove` for those that are gone for good.',
+  ],
   diskLow: ({ nodes }) => [`The disk is almost full on ${nodes}.`, 'Make room, or compact databases.'],
   lagging: (named) => [`${is(named)} behind the leader.`, 'If the lag grows, check disk, load and network.'],
   copying: ({ nodes, other }) => [
@@ -164,6 +177,14 @@ export const english = {
     `Single-leader databases take no writes or linearizable reads through ${node}.`,
   multiLeaderWrites: (node: string) => `Multi-leader databases still take writes through ${node}.`,
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
+  more: (count: number) => ` and ${count} more`,
+  noReads: (databases: string) => `Reads of ${databases} fail.`,
+  singleCopy: {
+    one_copy: (databases: string) =>
+      `One lost disk would destroy ${databases} (n=1): \`tercet switch DATABASE leaderless --set n=2\` adds a copy.`,
+    local: (databases: string) =>
+      `One lost disk would destroy ${databases} (on one node only): \`PUT /DATABASE?strategy=multi-leader\` at the leader adds copies.`,
+  },
   unconfirmed: (database: string, more: number) =>
     `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,
 };

@@ -47,6 +47,11 @@ const region = { name: 'seoul', term: 1, leader: 'n2', nodes: members.slice(1) }
 const ledger = { databases: 3, example: 'ledger' };
 const needing = (...needs: Health['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
+const none = { databases: 0, names: [] };
+const carts = { databases: 900, names: ['carts'] };
+const placed = (owners: readonly string[], counts = {}) => ({
+  health: { placements: [{ ...carts, owners, wanted: owners.length, r: 2, filling: none, ...counts }] },
+});
 const notes = { health: { databases: { 'multi-leader': 1 } } };
 const behind = (from: string) => ({ links: [{ from, changes_pending: 5, lag_ms: 6_000, error: null }] });
 const writes = 'All databases take writes.';
@@ -107,6 +112,16 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['filling', 'warn', { n3: { filling: 'this node is bootstrapping' } }, 'through n1, n2.'],
   ['ownerRemoved', 'warn', { n3: { filling: 'Add a node that takes the place of n4' } }, 'Add a node'],
   ['idle', 'warn', { n3: empty }, 'n3 is not taking part'],
+  ['well', 'good', { all: placed(names) }, writes],
+  ['well', 'good', { all: placed(['n1'], { r: 1 }) }, 'One lost disk would destroy carts and 899 more (n=1)'],
+  ['well', 'good', { n3: { health: { local: carts } } }, 'carts and 899 more (on one node only)'],
+  ['silent', 'warn', { all: placed(names), n3: dead }, writes],
+  ['silent', 'bad', { all: placed(['n2', 'n3']), n3: dead }, 'Reads of carts and 899 more fail.'],
+  ['unreachable', 'bad', { all: placed(['n4'], { r: 1 }) }, 'Bring back n4'],
+  ['unreadable', 'bad', { all: placed(['n1', 'n4']) }, 'Bring back n4'],
+  ['unreadable', 'bad', { all: placed(['n1', 'n2']), n2: placed(['n1', 'n2'], { filling: carts }) }, 'Wait'],
+  ['fewCopies', 'warn', { all: placed(['n1'], { r: 1, wanted: 3 }) }, 'too few copies of carts and 899 more'],
+  ['fewCopies', 'warn', { all: placed(names), n3: placed(names, { filling: carts }) }, 'carts and 899 more'],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],

@@ -10,6 +10,7 @@
 import { type Cause, type Finding, findingsOf } from './findings.ts';
 import type { Overview } from './overview.ts';
 import type { Sentences } from './sentences.ts';
+import { listed, type Shortfalls, shortfallsOf } from './shortfalls.ts';
 import { namesOf, type Situation, situationOf, unmetNeeds, writersIn } from './situation.ts';
 
 export interface Advice {
@@ -20,7 +21,7 @@ export interface Advice {
 }
 
 export interface Verdict extends Advice {
-  /** `bad`: some writes fail, or nobody can tell. */
+  /** `bad`: some reads or writes fail, or nobody can tell. */
   readonly tone: 'good' | 'warn' | 'bad';
   readonly effect: string;
   /** Less urgent causes. */
@@ -37,12 +38,14 @@ const outside: readonly Advice['cause'][] = ['removed', 'notAdded', 'founding'];
 export function verdictOf(overview: Overview | undefined, words: Sentences, timeBefore: TimeBefore): Verdict {
   const situation = overview && situationOf(overview);
   if (situation === undefined) return { cause: 'unreached', tone: 'bad', ...words.unreached, others: [] };
-  const findings = findingsOf(situation);
+  const shortfalls = shortfallsOf(situation);
+  const findings = findingsOf(situation, shortfalls);
   const [first, ...others] = findings.map((finding) => adviceOf(finding, words, timeBefore));
-  const limits = limitsOf(situation, words);
+  const limits = [...limitsOf(situation, words), ...failingReadsOf(shortfalls, words)];
   if (first === undefined && limits.length === 0) {
     const what = words.well(situation.answering.length, situation.view.node);
-    return { cause: 'well', tone: 'good', what, effect: freedomOf(situation, words), action: '', others };
+    const [effect, action] = [freedomOf(situation, words), singleCopiesOf(shortfalls, words)];
+    return { cause: 'well', tone: 'good', what, effect, action, others };
   }
   const advice = first ?? adviceOf({ cause: 'electing', nodes: [] }, words, timeBefore);
   if (outside.includes(advice.cause))
@@ -54,9 +57,12 @@ export function verdictOf(overview: Overview | undefined, words: Sentences, time
 }
 
 function adviceOf(finding: Finding, words: Sentences, timeBefore: TimeBefore): Advice {
-  const { cause, nodes, other = '', silentMs = 0 } = finding;
+  const { cause, databases, nodes, other = '', silentMs = 0 } = finding;
   const named = { nodes: nodes.join(', '), isOne: nodes.length === 1, other, since: timeBefore(silentMs) };
-  const [what, action] = words.causes[cause](named);
+  const [what, action] = words.causes[cause]({
+    ...named,
+    databases: databases ? listed(databases, words.more) : '',
+  });
   return { cause, what, action };
 }
 
@@ -75,6 +81,20 @@ function limitsOf(situation: Situation, words: Sentences): readonly string[] {
     ...(unled.length > 0 ? [words.noRegionLeader(unled.join(', '))] : []),
     ...(unmet[0] ? [words.unconfirmed(unmet[0].example, count - 1)] : []),
   ];
+}
+
+function failingReadsOf({ unreachable, unreadable }: Shortfalls, words: Sentences): readonly string[] {
+  const names = [...unreachable.names, ...unreadable.names];
+  const databases = unreachable.databases + unreadable.databases;
+  return databases === 0 ? [] : [words.noReads(listed({ databases, names }, words.more))];
+}
+
+/** A single copy that somebody has asked for is no fault, but the operator should know of it. */
+function singleCopiesOf(shortfalls: Shortfalls, words: Sentences): string {
+  return (['one_copy', 'local'] as const)
+    .filter((kind) => shortfalls[kind].databases > 0)
+    .map((kind) => words.singleCopy[kind](listed(shortfalls[kind], words.more)))
+    .join(' ');
 }
 
 /** The writes that go on without a leader of the cluster. */

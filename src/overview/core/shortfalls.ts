@@ -1,0 +1,126 @@
+/**
+ * Finds the databases that cannot be read, or have fewer copies than they should. Status, the console, the metrics and the plan
+ * of a forced promotion all ask here, so they agree.
+ *
+ * The cluster's log brings single-leader and multi-leader databases to every node, so the findings about nodes cover those.
+ * A silent member keeps its disk: its copy exists, and is only out of reach.
+ */
+
+import type { Overview, Placement, SomeDatabases } from './overview.ts';
+import { type AnsweringNode, namesOf, type Situation, situationOf } from './situation.ts';
+
+/**
+ * - `unreachable`: no owner answers.
+ * - `unreadable`: fewer owners answer than a read needs.
+ * - `few_copies`: the cluster's voters could hold more of the wanted copies.
+ * - `one_copy`: one copy is wanted, although there are more voters.
+ * - `local`: the database is on one of several nodes, and not in the cluster's catalog.
+ */
+type ShortfallKind = 'unreachable' | 'unreadable' | 'few_copies' | 'one_copy' | 'local';
+
+interface Shortfall extends SomeDatabases {
+  /** The owners that do not answer for these databases. */
+  readonly missing: readonly string[];
+}
+
+export type Shortfalls = Readonly<Record<ShortfallKind, Shortfall>>;
+
+export const namesMax = 5;
+
+const none: Shortfall = { databases: 0, names: [], missing: [] };
+
+/** Undefined: the asked node does not answer. */
+export function shortfallsIn(overview: Overview): Shortfalls | undefined {
+  const situation = situationOf(overview);
+  return situation && shortfallsOf(situation);
+}
+
+export function shortfallsOf(situation: Situation): Shortfalls {
+  const { answering, silent, view } = situation;
+  const members = namesOf(view.nodes);
+  const voters = new Set(namesOf(view.nodes.filter(({ kind }) => kind === 'voter'))).size;
+  // A node without a part in the cluster has an empty directory. The answer of a late node may be on its way.
+  const serving = answering.filter(({ cluster: { disk, kind } }) => kind !== null || disk);
+  const reached = namesOf([...serving, ...silent.filter(({ late }) => late)]);
+  const found = { unreachable: none, unreadable: none, few_copies: none, one_copy: none };
+  for (const placement of placementsIn(answering)) {
+    const { owners, r, wanted } = placement;
+    const inReach = owners.filter((owner) => reached.includes(owner));
+    const missing = owners.filter((owner) => !reached.includes(owner));
+    const add = (kind: keyof typeof found, some: SomeDatabases) => {
+      if (some.databases > 0) found[kind] = joined(found[kind], { ...some, missing });
+    };
+    if (inReach.length === 0) {
+      add('unreachable', placement);
+      continue;
+    }
+    const copies = (nodes: readonly string[]) => nodes.map((node) => fillingOn(answering, node, placement));
+    const onMembers = owners.filter((owner) => members.includes(owner));
+    add('unreadable', withFewer(r, copies(inReach), placement));
+    add('few_copies', withFewer(Math.min(wanted, voters), copies(onMembers), placement));
+    if (wanted === 1 && voters > 1) add('one_copy', placement);
+  }
+  return { ...found, local: voters > 1 ? onOneNode(answering) : none };
+}
+
+/** Whether a database is in a state that nobody has asked for. */
+export function hasFault({ few_copies, unreachable, unreadable }: Shortfalls): boolean {
+  return few_copies.databases + unreachable.databases + unreadable.databases > 0;
+}
+
+/** `a, b`, or `a, b, c, d, e and 9995 more`. */
+export function listed({ databases, names }: SomeDatabases, more: (count: number) => string): string {
+  return names.join(', ') + (databases > names.length ? more(databases - names.length) : '');
+}
+
+/** As the node has them that has applied most of the cluster's log. */
+function placementsIn(answering: readonly AnsweringNode[]): readonly Placement[] {
+  const [best] = answering
+    .filter(({ cluster, health }) => health?.placements && cluster.kind !== 'witness')
+    .toSorted((left, right) => right.cluster.applied - left.cluster.applied);
+  return best?.health?.placements ?? [];
+}
+
+function fillingOn(answering: readonly AnsweringNode[], node: string, { owners, r, wanted }: Placement) {
+  const own = answering.find(({ name }) => name === node)?.health?.placements;
+  const same = own?.find(
+    (each) => each.owners.join() === owners.join() && each.r === r && each.wanted === wanted,
+  );
+  return same?.filling ?? none;
+}
+
+/**
+ * The databases that have fewer whole copies than needed. Nodes name only the first databases that they fill, so the names are
+ * certain, and a larger number is an estimate.
+ * @param fillings for each owner that counts, the databases of which it has only a part
+ */
+function withFewer(needed: number, fillings: readonly SomeDatabases[], all: SomeDatabases): SomeDatabases {
+  const spare = fillings.length - needed;
+  if (spare < 0) return all;
+  const told = fillings.flatMap(({ names }) => names);
+  const names = [...new Set(told)].filter((name) => told.filter((each) => each === name).length > spare);
+  const untold = fillings.map((each) => each.databases - each.names.length).sort((a, b) => b - a);
+  return names.length === 0 ? none : { names, databases: names.length + (untold[spare] ?? 0) };
+}
+
+/** Nodes that have local databases of the same name copy them from each other. */
+function onOneNode(answering: readonly AnsweringNode[]): Shortfall {
+  const locals = answering.flatMap(({ health }) => health?.local ?? []);
+  const told = locals.flatMap(({ names }) => names);
+  return locals
+    .map(({ databases, names }) => {
+      const own = names.filter((name) => told.indexOf(name) === told.lastIndexOf(name));
+      return own.length === 0
+        ? none
+        : { ...none, names: own, databases: databases - names.length + own.length };
+    })
+    .reduce(joined, none);
+}
+
+function joined(left: Shortfall, right: Shortfall): Shortfall {
+  return {
+    databases: left.databases + right.databases,
+    names: [...left.names, ...right.names].sort().slice(0, namesMax),
+    missing: [...new Set([...left.missing, ...right.missing])].sort(),
+  };
+}
