@@ -1,5 +1,5 @@
 /**
- * Data that a released device left in a browser opens whole, and its unsent edits reach a node. The fixture has the content of
+ * Data that a released device left in a browser opens whole, and its unsent edits reach a node. Each fixture has the content of
  * IndexedDB and localStorage, and under `shown` what the device showed.
  */
 
@@ -38,9 +38,11 @@ const program = `
     return { all, file: await (await notes.attachment('n1', 'a.txt')).text() };
   };`;
 
-it('opens what the device of 40e4e54 stored, and sends its edits', async () => {
+const releases = ['40e4e54', '5bbb012'];
+
+it.each(releases)('opens what the device of %s stored, and sends its edits', async (release) => {
   const stored = readFileSync(
-    new URL('../fixtures/stored-on-device-by-40e4e54.json', import.meta.url),
+    new URL(`../fixtures/stored-on-device-by-${release}.json`, import.meta.url),
     'utf8',
   );
   const { shown } = JSON.parse(stored) as { shown: { all: string[][]; file: string } };

@@ -31,12 +31,15 @@ type Picture = Readonly<Record<string, StoredDatabase>> & {
   readonly sinceRegions?: Readonly<Record<string, object>>;
   /** What two users who signed up read of their databases, and the answer to a repeated transaction. */
   readonly sincePeople?: object;
+  /** A shared database with merged documents, two switched databases, and the target of a lasting replication. */
+  readonly sinceSharing?: object;
 };
 
 const releases = [
   { release: '7ee47a3', regions: undefined },
   { release: '35f39a2', regions: ['seoul', 'seoul', 'oregon'] },
   { release: '40e4e54', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true },
+  { release: '5bbb012', regions: ['seoul', 'seoul', 'oregon'], hasPeople: true, hasSharing: true },
 ];
 const databases = ['ledger', 'quick', 'shared', 'carts', 'last'];
 const authorization = `Basic ${Buffer.from('admin:secret').toString('base64')}`;
@@ -61,7 +64,7 @@ function pathOf(id: string): string {
   return id.startsWith('_design/') ? id : encodeURIComponent(id);
 }
 
-describe.each(releases)('stored by $release', ({ hasPeople, regions, release }) => {
+describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions, release }) => {
   const harness = openHarness();
   const nodes: TestNode[] = [];
   let directory: string;
@@ -198,6 +201,38 @@ describe.each(releases)('stored by $release', ({ hasPeople, regions, release }) 
           repeated: { status: repeated.status, body: await repeated.json() },
           strategy: await shown(node, '/_node/_local/_config/couch_peruser/strategy'),
         }).toEqual(picture.sincePeople);
+      }
+    });
+  }
+
+  if (hasSharing) {
+    test('a shared database keeps its people and merges, and switched and copied ones their documents', async () => {
+      const list = `/list-${createHash('sha256').update('cara').digest('hex').slice(0, 32)}-main`;
+      for (const node of nodes) {
+        const contentOf = async (name: string) => {
+          const { replication } = await shown<{ replication: { strategy: string } }>(node, `/${name}`);
+          const { rows } = await shown<{ rows: { doc: object }[] }>(
+            node,
+            `/${name}/_all_docs?include_docs=true`,
+          );
+          return [replication.strategy, rows.map(({ doc }) => doc)];
+        };
+        const readerWrites = () =>
+          fetch(`${node.url}${list}/no`, {
+            method: 'PUT',
+            headers: { authorization: basic('지영', 'secret of 지영') },
+            body: '{}',
+          });
+        expect({
+          people: (await shown<{ people: object }>(node, `${list}/_people`)).people,
+          merged: await shown(node, `${list}/merged?conflicts=true`),
+          contested: await shown(node, `${list}/contested?conflicts=true`),
+          readerWrites: (await readerWrites()).status,
+          copying: (await shown<{ target: string }>(node, '/_replicator/copy')).target,
+          'was-led': await contentOf('was-led'),
+          'was-free': await contentOf('was-free'),
+          copy: await contentOf('copy'),
+        }).toEqual(picture.sinceSharing);
       }
     });
   }
