@@ -211,7 +211,8 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
     wantLink: (peer) => region.wantLink(peer),
     lookAgain: links.lookAgain,
   });
-  const departures = new NodeDepartures({ ...ofCopies, copyProgress, gate, leaderless });
+  const ownersWanted = () => owners.wanted();
+  const departures = new NodeDepartures({ ...ofCopies, copyProgress, gate, leaderless, ownersWanted });
   parts.add(new Filling({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeader({ transport, copied: links.copied, peers: peerNames, copyAll });

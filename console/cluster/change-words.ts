@@ -18,7 +18,8 @@ export const words = dictionary({
       goes_on_with: 'Goes on with',
       fenced: 'Fenced',
       unreadable: 'Unreadable afterwards',
-      unreadable_for_seconds: 'Unreadable for some seconds',
+      remedy: 'Remedy',
+      unreadable_briefly: 'Unreadable for some seconds',
     },
     nothing: 'nothing',
     forcing:
@@ -52,12 +53,13 @@ export const words = dictionary({
     unchecked: '미리 확인이 아직 끝나지 않았습니다. 결과를 먼저 읽어 보세요.',
     plan: {
       may_lose: '잃을 수 있는 것',
-      unreadable: '이후 읽을 수 없음',
-      unreadable_for_seconds: '몇 초 동안 읽을 수 없음',
       correct_first: '먼저 고칠 것',
       known_only_to: '더 많이 아는 노드',
       goes_on_with: '함께 남는 노드',
       fenced: '차단되는 노드',
+      unreadable: '이후 읽을 수 없음',
+      remedy: '해결 방법',
+      unreadable_briefly: '몇 초 동안 읽을 수 없음',
     },
     nothing: '없음',
     forcing:

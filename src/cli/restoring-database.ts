@@ -19,6 +19,7 @@ import {
   type LeafDetails,
   readBackedUp,
 } from './restored-documents.ts';
+import { grownReplication } from './restored-replicas.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const batchBytesMax = 4_000_000;
@@ -30,6 +31,7 @@ const refusalsShownMax = 5;
 export interface DatabaseSettings {
   readonly database: string;
   readonly replication?: Readonly<Record<string, unknown>>;
+  readonly n_wanted?: number;
   readonly security?: object;
   readonly revs_limit?: number;
   readonly purged_infos_limit?: number;
@@ -230,8 +232,8 @@ interface Made {
 /** Makes the database with its settings, unless it exists. */
 async function make(node: RunningNode, { ids, name, settings }: RestoringOptions): Promise<Made> {
   const path = `/${encodeURIComponent(name)}`;
-  const { replication = {}, revs_limit, purged_infos_limit, security = {} } = settings;
-  const { owners: _, strategy, ...counts } = replication;
+  const { revs_limit, purged_infos_limit, security = {} } = settings;
+  const { owners: _, strategy, ...counts } = await grownReplication(node, settings);
   const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, JSON.stringify(value));
   const notes: string[] = [];
   const create = (wished: object) =>
@@ -254,6 +256,8 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
         notes.push(`It has the usual settings of ${String(strategy)} databases: ${(error as Error).message}`);
     } else throw error;
   }
+  if (isNew && Number(counts.n) > Number(settings.replication?.n))
+    notes.push(`It has n=${counts.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
   // The security object comes last, and before any document. So the next restore finishes the work of one that ends in between.
   const unusual = [
     { at: '/_revs_limit', value: revs_limit, usual: defaultSettings.revisionsLimit },

@@ -8,11 +8,12 @@
 import { type LeaderChoice, limits } from '../config.ts';
 import type { Databases, RouteWrites } from '../database/databases.ts';
 import { checkName } from '../database/databases.ts';
-import type { AckSettings, ReplicaOwner, ReplicationChoice } from '../database/model.ts';
+import type { AckSettings, ReplicaOwner, Replication, ReplicationChoice } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { Writes } from '../database/writing/writes.ts';
 import { failure, noDatabase, onceBegun } from '../errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
+import type { Seniority } from '../leaderless/core/wanted-owners.ts';
 import type { Command, SwitchEntry } from '../log/catalog/commands.ts';
 import {
   canOwn,
@@ -71,7 +72,8 @@ export class Cluster extends Leadership implements ClusterServices {
   readonly nodes: ClusterNodes;
   readonly #context: ClusterContext;
   readonly #limit: DatabaseLimit;
-  readonly #drops = new IdLocks();
+  /** By name. The deletion of a database and the changes of its replication run one after the other. */
+  readonly #locks = new IdLocks();
   #announceDrop: ((identity: string) => Promise<void>) | undefined;
   readonly #replicated: UsedLog;
   readonly #databases: Databases;
@@ -109,8 +111,21 @@ export class Cluster extends Leadership implements ClusterServices {
     return this.#group.renewedDisk();
   }
 
-  committedMembership(): ReturnType<Group['committedMembership']> {
+  committedMembership(): object | undefined {
     return this.#group.committedMembership();
+  }
+
+  seniority(): Seniority {
+    const { members, membersSince = Number.POSITIVE_INFINITY } = this.#group.status();
+    const voters = members.filter(canOwn);
+    const committed = this.#group.committedMembership();
+    // After a forced promotion, founders may have been away for a while.
+    const founders: readonly string[] = committed?.lineage === 0 ? committed.founders : [];
+    return {
+      voters: voters.map(({ name }) => name),
+      founders: voters.filter(({ id }) => founders.includes(id)).map(({ name }) => name),
+      sinceIndex: membersSince,
+    };
   }
 
   removal(): string | undefined {
@@ -187,9 +202,8 @@ export class Cluster extends Leadership implements ClusterServices {
 
   async deleteDatabase(name: string): Promise<void> {
     const database = this.#referenceOf(name);
-    // Deletions run one after the other. Only a request that finds the database drops it, and none drops the next one of its
-    // name.
-    const unlock = await this.#drops.acquire([name]);
+    // Only a request that finds the database drops it, and none drops the next one of its name.
+    const unlock = await this.#locks.acquire([name]);
     try {
       const replication = this.#databases.replication(name);
       const references = [replication, ...(replication.past ?? [])].map(({ reference }) => reference);
@@ -204,7 +218,7 @@ export class Cluster extends Leadership implements ClusterServices {
 
   /** Logs a step of a switch. A deletion waits for it, because `succeed` gives the database another reference. */
   async logSwitch(name: string, entry: SwitchEntry): Promise<void> {
-    const unlock = await this.#drops.acquire([name]);
+    const unlock = await this.#locks.acquire([name]);
     await this.#change(entry).finally(unlock);
   }
 
@@ -226,11 +240,10 @@ export class Cluster extends Leadership implements ClusterServices {
   }
 
   async setReplication(name: string, replication: ReplicationChoice): Promise<void> {
-    const database = this.#referenceOf(name);
     const present = this.#databases.replication(name);
     mustKeepOwners(present, replication);
     mustBeConfirmable(replication, present, this.#group.status().members);
-    await this.#change({ kind: 'configure', database, replication });
+    await this.#configure(name, replication, present);
   }
 
   async replaceOwner(
@@ -244,24 +257,42 @@ export class Cluster extends Leadership implements ClusterServices {
     // matter.
     const by = this.#replacingOwner(name, replacement);
     const database = this.#referenceOf(name);
-    await this.#change({ kind: 'replace_owner', database, node: replacement.node, by });
+    const unlock = await this.#locks.acquire([name]);
+    await this.#change({ kind: 'replace_owner', database, node: replacement.node, by }).finally(unlock);
   }
 
-  /** Changes the counts, with one owner more or fewer. The caller makes sure that all nodes may use the new counts. */
+  /**
+   * Changes the counts, with one owner more or fewer. The caller makes sure that all nodes may use the new counts.
+   * @throws TercetError `conflict` if another change has replaced the basis
+   */
   async changeOwners(
     name: string,
     { nodes, settings }: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
-  ): Promise<void> {
-    this.log.requireLeading();
+    basis: Replication,
+  ): Promise<Replication> {
     const joined = this.#context.random.hex(8);
     const { members } = this.#group.status();
-    const replication = withOtherOwners(this.#databases.replication(name), {
-      joined,
-      members,
-      nodes,
-      settings,
-    });
-    await this.#change({ kind: 'configure', database: this.#referenceOf(name), replication });
+    return this.#configure(name, withOtherOwners(basis, { joined, members, nodes, settings }), basis);
+  }
+
+  /**
+   * The entry replaces all settings. If they came from an outdated basis, it would undo another change, or give the new owners the
+   * counts of the old ones. Resolves with the basis for a further change.
+   */
+  async #configure(name: string, replication: ReplicationChoice, basis: Replication): Promise<Replication> {
+    const unlock = await this.#locks.acquire([name]);
+    try {
+      this.log.requireLeading();
+      // The entry of a change that timed out may still be on its way.
+      await this.#group.appliedThrough(this.#group.status().lastIndex, APPLY_MS_MAX);
+      const database = this.#referenceOf(name);
+      if (this.#databases.replication(name) !== basis)
+        throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
+      await this.#change({ kind: 'configure', database, replication });
+      return this.#databases.replication(name);
+    } finally {
+      unlock();
+    }
   }
 
   #replacingOwner(name: string, replacement: OwnerReplacement): ReplicaOwner {

@@ -106,14 +106,20 @@ export class NodeCopyProgress implements CopyProgressService {
     );
   }
 
-  /** Whether all members with documents have applied the log at least as far as this node. */
+  /** Whether all members with documents apply the log as far as this node has. A follower is always a moment behind, so it gets time. */
   async isHeard(): Promise<boolean> {
-    const { applied, self } = this.#context;
-    const index = applied();
-    const answers = await Promise.all(
-      this.membersBeside(self).map((name) => this.ask(name, { op: 'applied' })),
-    );
-    return answers.every((extents) => (extents?.[0]?.place ?? -1) >= index);
+    const { applied, clock, self } = this.#context;
+    const [index, deadline] = [applied(), clock.monotonic() + answerMsMax];
+    const hasApplied = async (name: string) => {
+      for (;;) {
+        const [told] = (await this.ask(name, { op: 'applied' })) ?? [];
+        if (told === undefined) return false;
+        if (told.place >= index) return true;
+        if (clock.monotonic() >= deadline) return false;
+        await pause(clock, pollMs);
+      }
+    };
+    return (await Promise.all(this.membersBeside(self).map(hasApplied))).every(Boolean);
   }
 
   filling(): readonly FillingDatabase[] {

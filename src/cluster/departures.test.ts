@@ -86,7 +86,12 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     nodes.set(self, {
       progress,
       gate,
-      departures: new NodeDepartures({ ...context, copyProgress: progress, gate }),
+      departures: new NodeDepartures({
+        ...context,
+        copyProgress: progress,
+        gate,
+        ownersWanted: () => new Map(),
+      }),
     });
   };
   for (const name of names) start(name);
@@ -198,7 +203,7 @@ test('it stays while one of them lacks documents that a copy passed over, and sa
 test('it stays while all other owners of a leaderless database reject what it has', async () => {
   const { carts, leaving, remove } = cluster({ n2: 9_000, n3: 9_000 });
   const owners = ['n1', 'n2', 'n3'];
-  carts.place = { isOwner: true, isWhole: true, owners, standIns: [], wanted: 3, settings: {} as never };
+  carts.place = { isOwner: true, isWhole: true, owners, standIns: [], settings: {} as never };
   const counts = { startedAtMs: 0, elapsedMs: 0, fetched: 0, sent: 1, comparedBytes: 0 };
   const round = { ...counts, outcome: 'repaired', isRejected: true } as const;
   carts.rounds = ['n2', 'n3'].map((peer) => ({ ...round, peer }));

@@ -24,7 +24,7 @@ import { pause } from '../runtime/pause.ts';
 import type { Random } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
-import type { Departures } from '../services/services.ts';
+import type { Departures, OwnersService } from '../services/services.ts';
 import type { CopyProgressContext, NodeCopyProgress } from './copy-progress.ts';
 
 /** The owners of so many leaderless databases are asked at the same time. */
@@ -36,6 +36,7 @@ export interface DeparturesContext
   readonly copyProgress: NodeCopyProgress;
   readonly gate: WriteGate;
   readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'place' | 'standingsOf'>;
+  readonly ownersWanted: OwnersService['wanted'];
   readonly inbox: Inbox;
   readonly transport: Pick<PeerTransport, 'linkState'>;
   readonly random: Random;
@@ -100,15 +101,16 @@ export class NodeDepartures implements Departures {
   }
 
   async #ownedBy(node: string, { asksOwners }: { readonly asksOwners: boolean }): Promise<readonly Owned[]> {
-    const { databases, leaderless, members } = this.#context;
+    const { databases, leaderless, members, ownersWanted } = this.#context;
+    const wanted = ownersWanted();
     const kinds = new Map(members().map(({ kind, name }) => [name, kind]));
     const owned: Owned[] = [];
     await eachSideBySide(databases.names(), askedAtOnce, async (database) => {
-      const { owners = [], standIns = [], wanted = 0 } = leaderless.place(database) ?? {};
+      const { owners = [], standIns = [] } = leaderless.place(database) ?? {};
       if (!owners.includes(node)) return;
       const standings = asksOwners ? await leaderless.standingsOf(database) : undefined;
       const hasSuccessor = standIns.some((name) => name !== node && kinds.get(name) === 'voter');
-      const isToGrow = owners.length === 1 && wanted > 1;
+      const isToGrow = owners.length === 1 && (wanted.get(database) ?? 1) > 1;
       owned.push({
         database,
         otherOwners: owners.filter((owner) => owner !== node),

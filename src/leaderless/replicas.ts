@@ -94,8 +94,8 @@ export class Replicas implements LeaderlessServices, Strategy {
   place(database: string): LeaderlessPlace | undefined {
     const set = this.sets.of(database);
     if (set === undefined) return undefined;
-    const { isOwner, isWhole, owners, settings, standIns, wanted } = set;
-    return { isOwner, isWhole, owners, settings, standIns, wanted };
+    const { isOwner, isWhole, owners, settings, standIns } = set;
+    return { isOwner, isWhole, owners, settings, standIns };
   }
 
   /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */

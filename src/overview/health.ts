@@ -86,8 +86,9 @@ function ofDatabases(services: Services): Pick<Health, 'changes' | 'databases' |
   return { changes, databases: counts, needs: [...needs.values()], open_conflicts: conflicts };
 }
 
-function copiesOf({ databases, leaderless }: Services): Pick<Health, 'local' | 'placements'> {
+function copiesOf({ databases, leaderless, owners }: Services): Pick<Health, 'local' | 'placements'> {
   const placements = new Map<string, Placement>();
+  const wanted = owners?.wanted();
   let local = noDatabases;
   for (const name of databases.names()) {
     const place = leaderless?.place(name);
@@ -96,7 +97,8 @@ function copiesOf({ databases, leaderless }: Services): Pick<Health, 'local' | '
         local = withDatabase(local, name);
       continue;
     }
-    const counts = { owners: place.owners.toSorted(), wanted: place.wanted, r: place.settings.r };
+    const { n, r } = place.settings;
+    const counts = { owners: place.owners.toSorted(), wanted: wanted?.get(name) ?? n, r };
     const key = JSON.stringify(counts);
     const alike = placements.get(key) ?? { ...noDatabases, filling: noDatabases };
     const filling = place.isOwner && !place.isWhole ? withDatabase(alike.filling, name) : alike.filling;

@@ -11,8 +11,6 @@ export interface LeaderlessPlace {
   /** The nodes that hold the database. When they do not answer, stand-ins take their writes. */
   readonly owners: readonly string[];
   readonly standIns: readonly string[];
-  /** The number of owners that the database gets when the cluster has enough voters. */
-  readonly wanted: number;
   /** Whether this node is an owner. */
   readonly isOwner: boolean;
   /** False while the replica is being filled again after its disk was lost. It does not count for reads then. */

@@ -349,9 +349,13 @@ export interface CopyProgressService {
   filling(): readonly FillingDatabase[];
 }
 
-/** Changes the owners of leaderless databases. Runs on the leader only. */
 export interface OwnersService {
-  /** Adds an owner, which the other owners then fill. @throws TercetError `bad_request`, `service_unavailable` */
+  /** How many owners each leaderless database gets when the cluster has enough voters, by its name. */
+  wanted(): ReadonlyMap<string, number>;
+  /**
+   * Runs on the leader only. Adds an owner, which the other owners then fill.
+   * @throws TercetError `bad_request`, `conflict`, `service_unavailable`
+   */
   add(database: string, node: string): Promise<void>;
 }
 
@@ -442,7 +446,10 @@ export interface ClusterServices extends LeaderServices {
   createDatabase(name: string, replication: ReplicationChoice): Promise<void>;
   /** Runs on the leader only. @throws TercetError `not_found` */
   deleteDatabase(name: string): Promise<void>;
-  /** Runs on the leader only. The strategy must be the one that the database has. @throws TercetError `not_found` */
+  /**
+   * Runs on the leader only. The strategy must be the one that the database has.
+   * @throws TercetError `not_found`; `conflict` if another change comes between this call and its entry in the log
+   */
   setReplication(name: string, replication: ReplicationChoice): Promise<void>;
   /**
    * Runs on the leader only. Gives the place of an owner of a leaderless database that is gone for good to another node.

@@ -1,8 +1,13 @@
 /** Every way of growing gives a leaderless database its owners, and its documents arrive there. */
 
-import { type TestContext, test } from 'vitest';
+import { createHash } from 'node:crypto';
+import { join } from 'node:path';
+import { expect, type TestContext, test } from 'vitest';
+import { backup } from '../../src/cli/backup.ts';
 import { replaceNode } from '../../src/cli/node-changes.ts';
+import { restore } from '../../src/cli/restore.ts';
 import { runningNode } from '../../src/cli/running-node.ts';
+import { basic } from '../../src/client/wire.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
@@ -16,13 +21,13 @@ async function startAlone({ onTestFinished }: TestContext, region?: string) {
   const n1 = await world.openNode('n1', { ...own, ...(region && { region }) });
   await ok(n1.url, 'PUT', '/carts?strategy=leaderless');
   await ok(n1.url, 'PUT', '/carts/anna', { items: ['bread'] });
-  const join = (name: string, options = {}) => world.openNode(name, { join: n1.url, ...options });
+  const start = (name: string, options = {}) => world.openNode(name, { join: n1.url, ...options });
   const add = async (name: string, options = {}) => {
-    const node = await join(name, options);
+    const node = await start(name, options);
     await ok(n1.url, 'POST', '/_cluster/nodes', { name, url: node.url });
     return node;
   };
-  return { add, join, n1, own, world };
+  return { add, n1, own, start, world };
 }
 
 /** Repeats a request that is refused while a node catches up. */
@@ -39,14 +44,11 @@ function untilOwners({ url }: TercetNode, database: string, count: number): Prom
   }, `${database} has ${count} whole replicas`);
 }
 
-/** Stores a database on these nodes as the release 0.4.0 did, which noted no wanted number of owners. */
-async function forgetWanted(nodes: readonly TercetNode[], name: string): Promise<void> {
-  for (const node of nodes) {
-    await untilOk(node, 'GET', `/${name}/_replication`);
-    const { settings, ...replication } = node.databases.replication(name);
-    const { nWanted: _, ...stored } = settings!;
-    await node.databases.configure(name, { ...replication, settings: stored } as never);
-  }
+/** Stores a database as the release 0.4.0 did, which noted no wanted number of owners. */
+async function forgetWanted({ databases }: TercetNode, name: string): Promise<void> {
+  const { settings, ...replication } = databases.replication(name);
+  const { nWanted: _, ...stored } = settings!;
+  await databases.configure(name, { ...replication, settings: stored } as never);
 }
 
 type Alone = Awaited<ReturnType<typeof startAlone>>;
@@ -70,8 +72,8 @@ const ways: Readonly<Record<string, (alone: Alone) => Promise<readonly TercetNod
     await untilOk(n1, 'POST', '/_cluster/promote', { node: 'n2' });
     return [n1, ...others];
   },
-  'a witness': async ({ add, join, n1 }) => {
-    const [n2, { url }] = [await add('n2'), await join('w')];
+  'a witness': async ({ add, n1, start }) => {
+    const [n2, { url }] = [await add('n2'), await start('w')];
     await untilOk(n1, 'POST', '/_cluster/nodes?with=n2', { name: 'w', url, kind: 'witness' });
     return [n1, n2];
   },
@@ -102,32 +104,87 @@ test.concurrent.for(Object.keys(ways))(
 );
 
 test.concurrent('a single node is replaced with its databases', async (context) => {
-  const { join, n1 } = await startAlone(context);
-  const n2 = await join('n2');
+  const { n1, start } = await startAlone(context);
+  const n2 = await start('n2');
   await replaceNode(runningNode(new Map(), { TERCET_URL: n1.url }), { name: 'n1', by: 'n2', url: n2.url });
   await n1.close();
   await untilOwners(n2, 'carts', 1);
   context.expect(await ok(n2.url, 'GET', '/carts/anna')).toMatchObject({ items: ['bread'] });
 });
 
-test.concurrent('a chosen n stays, also where only the age of a database tells of the choice', async (context) => {
+test.concurrent('a chosen n stays, also where only a founder that was passed over tells of the choice', async (context) => {
   const { add, n1 } = await startAlone(context);
-  await ok(n1.url, 'PUT', '/restored?strategy=leaderless&n=1');
-  await forgetWanted([n1], 'carts');
-  const nodes = [n1, await add('n2'), await add('n3')];
-  await promote(n1, 'n2/promote?with=n3');
-  for (const name of ['chosen', 'stored']) await ok(n1.url, 'PUT', `/${name}?strategy=leaderless&n=1`);
+  await ok(n1.url, 'PUT', '/stated?strategy=leaderless&n=1');
+  await add('n2');
+  await promote(n1, 'n2/promote');
+  await ok(n1.url, 'PUT', '/chosen?strategy=leaderless&n=1');
   await ok(n1.url, 'PUT', '/chosen/_replication', { hints: false });
-  await forgetWanted(nodes, 'stored');
-  await untilOwners(n1, 'carts', 3);
-  await untilOwners(n1, 'restored', 3);
+  await eventually(async () => {
+    await call(n1.url, 'DELETE', '/stored');
+    await ok(n1.url, 'PUT', '/stored?strategy=leaderless&n=1');
+    return (await ok(n1.url, 'GET', '/stored')).replication.owners[0] === 'n2';
+  }, 'a database is placed on n2');
 
-  // A further change of members would hide the age, so the leader must have noted it.
-  await add('n4');
-  await promote(n1, 'n4/promote');
-  await ok(n1.url, 'PUT', '/last?strategy=leaderless&n=2');
-  await forgetWanted([n1], 'last');
-  await eventually(async () => n1.databases.replication('last').settings?.nWanted === 2, 'a look has passed');
+  // After a change of members, the log does not tell any more that n2 had its vote before these databases were created.
+  await add('n3');
+  await promote(n1, 'n3/promote');
+  await forgetWanted(n1, 'stored');
+  await eventually(async () => n1.databases.replication('stored').settings?.nWanted === 1, 'it is noted');
+  await untilOwners(n1, 'stated', 3);
   for (const name of ['chosen', 'stored'])
     context.expect(await ok(n1.url, 'GET', `/${name}/_replication`)).toMatchObject({ n: 1 });
+});
+
+test.concurrent('the databases of users and of templates grow too', async (context) => {
+  const { add, n1 } = await startAlone(context);
+  await ok(n1.url, 'PUT', '/_node/_local/_config/couch_peruser/strategy', 'leaderless');
+  await ok(n1.url, 'PUT', '/_node/_local/_config/couch_peruser/enable', 'true');
+  await ok(n1.url, 'PUT', '/_templates');
+  await ok(n1.url, 'PUT', '/_templates/_design/list', { replication: { strategy: 'leaderless' } });
+  const account = { name: 'cara', type: 'user', roles: [], password: 'secret of cara' };
+  await ok(n1.url, 'PUT', '/_users/org.couchdb.user:cara', account);
+  const list = `list-${createHash('sha256').update('cara').digest('hex').slice(0, 32)}-main`;
+  const headers = { authorization: basic(account.name, account.password) };
+  context.expect((await fetch(`${n1.url}/${list}`, { method: 'PUT', headers })).status).toBe(201);
+  const names = [list, `userdb-${Buffer.from('cara').toString('hex')}`];
+  for (const name of names) await untilOwners(n1, name, 1);
+
+  await add('n2');
+  await promote(n1, 'n2/promote');
+  for (const name of names) await untilOwners(n1, name, 2);
+});
+
+test.concurrent('a restore into more nodes adds the owners, and keeps a chosen n', async (context) => {
+  const [small, large] = [await startAlone(context), await startAlone(context)];
+  const { url } = large.n1;
+  await large.add('n2');
+  await large.add('n3');
+  await promote(large.n1, 'n2/promote?with=n3');
+  await ok(small.n1.url, 'PUT', '/baskets?strategy=leaderless&resolver=merge');
+  await ok(url, 'PUT', '/chosen?strategy=leaderless&n=2&r=1');
+  const backUp = async (from: string, name: string) => {
+    const file = join(await small.world.directory(), 'backup');
+    await eventually(async () => (await backup([file, '--database', name, '--url', from])) === 0, 'a backup');
+    return file;
+  };
+  const files = [await backUp(small.n1.url, 'baskets'), await backUp(url, 'chosen')];
+  await ok(url, 'DELETE', '/chosen');
+
+  for (const file of files) context.expect(await restore([file, '--url', url])).toBe(0);
+  const settingsOf = (name: string) => ok(url, 'GET', `/${name}/_replication`);
+  context.expect(await settingsOf('baskets')).toMatchObject({ n: 3, r: 2, w: 2, resolver: 'merge' });
+  context.expect(await settingsOf('chosen')).toMatchObject({ n: 2, r: 1, w: 2 });
+});
+
+test.concurrent('changes of settings and of owners at the same time do not undo each other', async (context) => {
+  const { add, n1 } = await startAlone(context);
+  await add('n2');
+  await promote(n1, 'n2/promote');
+  await ok(n1.url, 'PUT', '/busy?strategy=leaderless&n=1');
+  const owners = ['n1', 'n2'];
+  const changes = [{ hints: false }, { owners }, { read_repair: 'off' }, { read_timeout_ms: 7_000 }];
+  await Promise.all(changes.map((change) => ok(n1.url, 'PUT', '/busy/_replication', change)));
+  context
+    .expect(await ok(n1.url, 'GET', '/busy/_replication'))
+    .toMatchObject(Object.assign({ n: 2, w: 2 }, ...changes, { owners: expect.arrayContaining(owners) }));
 });

@@ -123,6 +123,7 @@ async function writeDatabase(
     database: name,
     documents: database.documentCount(),
     replication: shownReplication(exchange, database),
+    n_wanted: exchange.services.databases.replication(name).settings?.nWanted,
     security: database.security(),
     revs_limit: database.revisionsLimit(),
     purged_infos_limit: database.purgedInfosLimit(),

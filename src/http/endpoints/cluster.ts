@@ -180,7 +180,7 @@ async function unreadableAfterForce({ services }: Exchange): Promise<object> {
   return {
     unreadable: shown(unreachable),
     ...(unreachable.databases > 0 && { remedy }),
-    unreadable_for_seconds: shown(unreadable),
+    unreadable_briefly: shown(unreadable),
   };
 }
 

@@ -5,7 +5,7 @@ import type { Database } from '../../database/database.ts';
 import { templatesDatabase } from '../../database/databases.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import { replicationDefault } from '../../database/replication-default.ts';
-import { failure, noDatabase, type TercetError } from '../../errors.ts';
+import { failure, noDatabase, TercetError } from '../../errors.ts';
 import type { JsonObject, OwnerReplacement } from '../../services/services.ts';
 import { isLogged, isPulled, strategyNames } from '../../strategies.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
@@ -209,9 +209,23 @@ export function shownReplication({ services: { databases } }: Exchange, database
 
 /** Changes the settings that the body names; all others stay. Another strategy or another `n` begins a switch. */
 export async function setReplication(exchange: Exchange, database: Database): Promise<void> {
+  const body = asObject(parseJson(await holdBody(exchange, settingsBytesMax), settingsDepthMax));
+  const { databases } = exchange.services;
+  for (;;) {
+    const basis = databases.replication(database.name);
+    try {
+      return await changeReplication(exchange, database, body);
+    } catch (error) {
+      // If another change came first, the request applies to its result.
+      const isConflict = error instanceof TercetError && error.code === 'conflict';
+      if (!isConflict || databases.replication(database.name) === basis) throw error;
+    }
+  }
+}
+
+async function changeReplication(exchange: Exchange, database: Database, body: JsonObject): Promise<void> {
   const { cluster, databases } = exchange.services;
   const { name } = database;
-  const body = asObject(parseJson(await holdBody(exchange, settingsBytesMax), settingsDepthMax));
   const { dry_run: isDryRun = false, ...named } = body;
   if (typeof isDryRun !== 'boolean') throw failure('bad_request', '`dry_run` must be true or false.');
   const present = databases.replication(name);

@@ -5,20 +5,38 @@
  *     1        none, or 1  3         no other n was possible, so the database grows with the cluster
  *     3        1           1
  *     5        4           4
+ *
+ * Releases before 0.5.0 noted no wish. Their `n` is a choice if some voter is older than the database and was passed over. Without
+ * that evidence the database grows, because a copy too many costs room, and a copy too few may cost the data.
  */
 
 import type { LeaderlessSettings } from './leaderless-settings.ts';
 import { replicasDefault } from './presets.ts';
+
+/** The facts from which the age of a voter follows. */
+export interface Seniority {
+  readonly voters: readonly string[];
+  /** The voters that founded the cluster. They are older than every database. */
+  readonly founders: readonly string[];
+  /** All voters had their votes at this index of the cluster's log. It rises when the log is cut. */
+  readonly sinceIndex: number;
+}
+
+interface OwnedDatabase {
+  readonly settings: LeaderlessSettings;
+  readonly owners: readonly string[];
+  /** The index of the log entry that created the database. */
+  readonly reference: number;
+}
 
 /** The wish behind an `n` that was set in a cluster with so many voters. */
 export function wantedWith({ n, voters }: { readonly n: number; readonly voters: number }): number {
   return n < voters ? n : Math.max(n, replicasDefault);
 }
 
-/**
- * Settings of earlier releases note no wish. They get the usual number of owners, because a copy too many costs room, and a copy
- * too few may cost the data.
- */
-export function ownersWanted({ n, nWanted = replicasDefault }: LeaderlessSettings): number {
-  return Math.max(n, nWanted);
+export function ownersWanted({ owners, reference, settings }: OwnedDatabase, seniority: Seniority): number {
+  const { n, nWanted } = settings;
+  if (nWanted !== undefined) return Math.max(n, nWanted);
+  const older = reference > seniority.sinceIndex ? seniority.voters : seniority.founders;
+  return wantedWith({ n, voters: new Set([...owners, ...older]).size });
 }

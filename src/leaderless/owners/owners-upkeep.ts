@@ -11,7 +11,7 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { ReplicaOwner } from '../../database/model.ts';
+import type { Replication } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { atNextBeat } from '../../runtime/beat.ts';
 import type { Log } from '../../runtime/log.ts';
@@ -22,7 +22,8 @@ import type { LeaderlessServices } from '../../services/leaderless-services.ts';
 import type { ClusterServices, OwnersService } from '../../services/services.ts';
 import { beforeOwnerMore, withOwnerLess, withOwnerMore } from '../core/changing-owners.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { ownersWanted, wantedWith } from '../core/wanted-owners.ts';
+import { replicasDefault } from '../core/presets.ts';
+import { ownersWanted, type Seniority } from '../core/wanted-owners.ts';
 
 const lookEveryMs = 1_000;
 /** Changes of databases at the same time share the fsyncs of the log. */
@@ -30,11 +31,12 @@ const changedAtOnce = 64;
 
 /** The group, whose log lists the owners. */
 interface OwnersLog extends Pick<ClusterServices, 'leader' | 'replaceOwner' | 'status'> {
-  committedMembership(): { readonly index: number } | undefined;
+  seniority(): Seniority;
   changeOwners(
     name: string,
     change: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
-  ): Promise<void>;
+    basis: Replication,
+  ): Promise<Replication>;
 }
 
 export interface OwnersUpkeepContext {
@@ -50,16 +52,16 @@ export interface OwnersUpkeepContext {
 
 interface Owned {
   readonly name: string;
-  readonly owners: readonly ReplicaOwner[];
+  readonly owners: readonly string[];
   readonly settings: LeaderlessSettings;
+  readonly reference: number;
+  /** The source of these facts. The cluster refuses a change if it has another one by then. */
+  readonly basis: Replication;
 }
 
 /** The facts that all databases of one look share. The status of the cluster costs too much to read it for each of them. */
-interface Look {
+interface Look extends Seniority {
   readonly members: readonly string[];
-  readonly voters: readonly string[];
-  /** The index of the log since which the members have been the same. */
-  readonly membersSince: number;
   readonly isHeard: () => Promise<boolean>;
 }
 
@@ -101,18 +103,26 @@ export class OwnersUpkeep implements OwnersService {
     await this.#work;
   }
 
+  wanted(): ReadonlyMap<string, number> {
+    const seniority = this.#context.cluster.seniority();
+    const owned = this.#owned(this.#context.databases.names());
+    return new Map(owned.map((each) => [each.name, ownersWanted(each, seniority)]));
+  }
+
   async add(database: string, node: string): Promise<void> {
     const [owned] = this.#owned([database]);
     if (owned === undefined) throw failure('bad_request', 'The database has no owners that were chosen.');
     const { cluster } = this.#context;
     const { name, owners, settings } = owned;
     const before = beforeOwnerMore(settings);
-    if (before !== undefined)
-      await cluster.changeOwners(name, { settings: before, nodes: owners.map((owner) => owner.node) });
+    const basis =
+      before === undefined
+        ? owned.basis
+        : await cluster.changeOwners(name, { settings: before, nodes: owners }, owned.basis);
     if (!(await this.#context.isHeard()))
       throw failure('service_unavailable', 'Not every node answers: an owner more is added when they do.');
-    const nodes = [...owners.map((owner) => owner.node), node];
-    await cluster.changeOwners(name, { settings: withOwnerMore(before ?? settings), nodes });
+    const grown = { settings: withOwnerMore(before ?? settings), nodes: [...owners, node] };
+    await cluster.changeOwners(name, grown, basis);
   }
 
   async #lookAll(): Promise<void> {
@@ -126,8 +136,7 @@ export class OwnersUpkeep implements OwnersService {
     let heard: Promise<boolean> | undefined;
     const look: Look = {
       members: cluster.status().members.map(({ name }) => name),
-      voters: this.#voters(),
-      membersSince: cluster.committedMembership()?.index ?? Number.POSITIVE_INFINITY,
+      ...cluster.seniority(),
       isHeard: () => (heard ??= this.#context.isHeard()),
     };
     await eachSideBySide(due, changedAtOnce, async (owned) => {
@@ -151,9 +160,8 @@ export class OwnersUpkeep implements OwnersService {
   /** Makes at most one change. */
   async #look(owned: Owned, look: Look): Promise<'settled' | 'again'> {
     const { cluster, leaderless } = this.#context;
-    const { name, settings } = owned;
+    const { name, owners, settings } = owned;
     const { members, voters } = look;
-    const owners = owned.owners.map(({ node }) => node);
     const spare = voters.filter((node) => !owners.includes(node));
     const staying = owners.filter((node) => members.includes(node));
     // If all owners are gone, no node could fill a new one, and a disk of theirs may still come back.
@@ -172,22 +180,19 @@ export class OwnersUpkeep implements OwnersService {
       // A new voter becomes a stand-in a moment later.
       return spare.length > 0 ? 'again' : 'settled';
     }
-    return spare.length > 0 && settings.n < ownersWanted(settings) ? this.#grow(owned, look) : 'settled';
+    // A switch chooses the owners anew, and its end makes the database due again.
+    if (spare.length === 0 || owned.basis.switching !== undefined) return 'settled';
+    if (settings.n < ownersWanted(owned, look)) return this.#grow(owned, look);
+    // The evidence of a choice under an earlier release fades when members change, so the choice is noted.
+    if (settings.nWanted === undefined && settings.n < replicasDefault)
+      return this.#change(owned, owners, { ...settings, nWanted: settings.n });
+    return 'settled';
   }
 
   /** Takes one step towards a further owner. */
   async #grow(owned: Owned, look: Look): Promise<'settled' | 'again'> {
-    const { databases, leaderless } = this.#context;
-    const { name, settings } = owned;
-    const { reference = 0, switching } = databases.replication(name);
-    // A switch chooses the owners anew, and its end makes the database due again.
-    if (switching !== undefined) return 'settled';
-    const owners = owned.owners.map(({ node }) => node);
-    // A database of an earlier release that is younger than the membership could have had more owners, so its `n` is a choice.
-    if (settings.nWanted === undefined && reference > look.membersSince) {
-      const nWanted = wantedWith({ n: settings.n, voters: look.voters.length });
-      return this.#change(owned, owners, { ...settings, nWanted });
-    }
+    const { leaderless } = this.#context;
+    const { name, owners, settings } = owned;
     await mustBeHeard(look);
     // The next counts may need an answer of each present owner, and an owner that is being filled answers no read.
     const standings = await leaderless.standingsOf(name);
@@ -200,15 +205,11 @@ export class OwnersUpkeep implements OwnersService {
     return this.#change(owned, [...owners, newcomer], withOwnerMore(settings));
   }
 
+  /** Changes nothing if the members are not those with which the look began. */
   async #change(owned: Owned, nodes: readonly string[], settings: LeaderlessSettings): Promise<'again'> {
-    if (this.#isCurrent(owned)) await this.#context.cluster.changeOwners(owned.name, { nodes, settings });
+    if (this.#membersNow() === this.#members)
+      await this.#context.cluster.changeOwners(owned.name, { nodes, settings }, owned.basis);
     return 'again';
-  }
-
-  /** Whether the members and the database are the same as when the look began. */
-  #isCurrent({ name, owners, settings }: Owned): boolean {
-    const now = this.#context.databases.replication(name);
-    return now.owners === owners && now.settings === settings && this.#membersNow() === this.#members;
   }
 
   #membersNow(): string {
@@ -221,16 +222,11 @@ export class OwnersUpkeep implements OwnersService {
   #owned(names: readonly string[]): readonly Owned[] {
     const { databases } = this.#context;
     return names.flatMap((name) => {
-      const { owners, settings } = databases.replication(name);
-      return owners === undefined ? [] : [{ name, owners, settings }];
+      const basis = databases.replication(name);
+      if (basis.owners === undefined) return [];
+      const { owners, reference = 0, settings } = basis;
+      return [{ name, owners: owners.map(({ node }) => node), settings, reference, basis }];
     });
-  }
-
-  #voters(): readonly string[] {
-    return this.#context.cluster
-      .status()
-      .members.filter(({ kind }) => kind === 'voter')
-      .map(({ name }) => name);
   }
 }
 

@@ -7,7 +7,6 @@ import type { ReplicaOwner, Replication } from '../../database/model.ts';
 import type { Digest } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { type Placement, type PlacementQuestion, placementOf } from '../core/placement.ts';
-import { ownersWanted } from '../core/wanted-owners.ts';
 
 /** The properties of a database that decide what its replica may answer. */
 export interface OwnedDatabase {
@@ -27,8 +26,6 @@ export interface ReplicaSet<Own extends OwnedDatabase = Database> extends Placem
   /** Names the database on all nodes, for as long as it exists. */
   readonly identity: string;
   readonly settings: LeaderlessSettings;
-  /** The number of owners that the database gets when the cluster has enough voters. */
-  readonly wanted: number;
   /** Whether this node is an owner. */
   readonly isOwner: boolean;
   /**
@@ -124,9 +121,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     const joined = own?.joined ?? '';
     const since = renewed === undefined ? joined : `${joined}#${renewed}`;
     const isWhole = isOwner && this.#isWhole(own, database, since);
-    // No owner can be added to a database that follows the list of nodes.
-    const wanted = replication.owners === undefined ? settings.n : ownersWanted(settings);
-    const set = { owners, standIns, database, identity, settings, wanted, isOwner, isWhole, since };
+    const set = { owners, standIns, database, identity, settings, isOwner, isWhole, since };
     this.#sets.set(name, { set, replication, nodes, renewed });
     return set;
   }

@@ -75,7 +75,6 @@ async function readOf(
     isWhole: true,
     owners: ['n1', 'n2'],
     standIns: [],
-    wanted: 3,
   };
   const { reader } = await quorumRead(ports, { set, settings, id: 'c1' });
   const outcome = (reader ?? here).read('c1', { conflicts: true });

@@ -55,7 +55,7 @@ async function readBeside(
     fetchContents: (_from, _set, _revisions, done) => done(),
   };
   const settings = { ...settingsFrom({ n: 2, r: 2, w: 2, readRepair }, 2), readTimeoutMs: 1e6 };
-  const owned = { isOwner: true, isWhole: true, owners: ['n1', 'n2'], standIns: [], wanted: 2 };
+  const owned = { isOwner: true, isWhole: true, owners: ['n1', 'n2'], standIns: [] };
   const set = { database, identity: 'carts-1', settings, since: '', ...owned };
   const { reader } = await quorumRead(ports, { set, settings, id: 'c1' });
   const outcome = (reader ?? database).read('c1', { conflicts: true });

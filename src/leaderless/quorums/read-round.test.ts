@@ -18,7 +18,6 @@ const set: ReplicaSet<OwnedDatabase> = {
   since: '',
   owners: ['n1', 'n2', 'n3'],
   standIns: [],
-  wanted: 3,
   isOwner: true,
   isWhole: true,
 };

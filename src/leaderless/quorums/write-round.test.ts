@@ -30,7 +30,6 @@ function begun(isMember: (node: string) => boolean, here: 'durable' | 'refused' 
     since: '',
     owners,
     standIns: [],
-    wanted: 3,
     isOwner: true,
     isWhole: true,
   };

@@ -100,6 +100,8 @@ export interface GroupStatus {
   readonly epochs: readonly Epoch[];
   /** Empty if this node was not taken into a group yet. */
   readonly members: readonly MemberStatus[];
+  /** The members have been the same since this index, and maybe for longer: the index rises when the log is cut. */
+  readonly membersSince?: number | undefined;
   /** Former members whose nodes are expected back, after a forced membership or a lost disk; undefined: there are none. */
   readonly leftBehind?: readonly Pick<MemberStatus, 'id' | 'name' | 'url'>[] | undefined;
   /** This node leads, and has applied everything that earlier leaders committed. */

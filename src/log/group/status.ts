@@ -80,6 +80,7 @@ export function statusOf(source: StatusSource | undefined, context: StatusContex
     get members() {
       return (membership?.members ?? []).map((member) => memberStatus(member, raft, context));
     },
+    membersSince: raft.memberships.at(-1)?.index,
     leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nameOf(id), url })),
     leaderReady: isLeaderReady(source),
     lineage: raft.lineage,

@@ -5,7 +5,7 @@
 
 import { diskCodeInWords } from '../../error-words.ts';
 import type { DiskCode } from '../../errors.ts';
-import type { OverviewNode, SomeDatabases } from './overview.ts';
+import type { Need, OverviewNode, SomeDatabases } from './overview.ts';
 import type { Shortfalls } from './shortfalls.ts';
 import { type AnsweringNode, namesOf, type Situation, unmetNeeds, writersIn } from './situation.ts';
 
@@ -119,10 +119,14 @@ const rules = {
     );
     return behind[0];
   },
-  tooFewNodes: (situation) =>
-    situation.silent.length + situation.group.missing.length === 0 &&
-    situation.group.leader !== undefined &&
-    unmetNeeds(situation).length > 0 && { nodes: [] },
+  tooFewNodes: (situation) => {
+    const { group, silent, view } = situation;
+    // No further node helps a database whose owners have all left.
+    const canBeHelped = (need: Need) =>
+      !('owners' in need) || view.nodes.some(({ name }) => need.owners.includes(name));
+    const isComplete = silent.length + group.missing.length === 0 && group.leader !== undefined;
+    return isComplete && unmetNeeds(situation).some(canBeHelped) && { nodes: [] };
+  },
   replications: where(({ health }) => health?.failing_replications),
   certificateEnding: where(({ health }) => health?.certificate === 'ending'),
   choicesDiffer: differing(({ cluster }) => cluster.leader_choice),
