@@ -29,6 +29,8 @@ export interface DatabaseContext {
   /** Asks functions that decide on writes. When it is absent, writes that need a decision fail with `not_implemented`. */
   readonly judge?: Judge | undefined;
   readonly inherited?: ValidationContext['inherited'];
+  /** Whether the replica is getting the documents of the others, so that it may lack a design document that they all have. */
+  readonly isBootstrapping?: (database: string) => boolean;
   /** Absent: the database may have any size. */
   readonly sizes?: SizeRules | undefined;
   /** See BlobContext. */

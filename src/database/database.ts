@@ -2,6 +2,7 @@
 
 import { limits } from '../config.ts';
 import type { Revision } from '../document/graph/revision.ts';
+import type { ResolverRule } from '../document/merge/resolve.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { failure, noDatabase, type TercetError } from '../errors.ts';
 import { type Chapter, chapterAt, isWithin } from '../replication/chapters.ts';
@@ -30,6 +31,7 @@ import {
   type ShownConflict,
   showConflict,
 } from './conflicts/explained-conflict.ts';
+import { ruleInForce } from './conflicts/rule-in-force.ts';
 import { SiblingSettler } from './conflicts/sibling-settler.ts';
 import type { DatabaseContext } from './context.ts';
 import {
@@ -138,8 +140,8 @@ export class Database {
   #settler: ConflictSettler | undefined;
   #siblings: SiblingSettler | undefined;
   #knownPast: FeedPast | undefined;
-  /** The rule of a leaderless database to which its stored siblings have been given. */
-  #siblingsRule: string | undefined;
+  /** The rule in force and the count of {@link designChanges} when all stored conflicts were last given to the rule. */
+  #appliedRule: { readonly rule: ResolverRule | undefined; readonly designChanges: number } | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, Position & { readonly entry: number }> | undefined;
   /** The turn that is on its way to the disk. */
@@ -965,7 +967,8 @@ export class Database {
     const leaderless = this.leaderless?.begin(counters.leaderless);
     const lost = this.#mending?.lost ?? noneLost;
     // Stamps make the entries of a single-leader database's log longer, and only its rule needs them.
-    const stamping = this.#isSingleLeader && !this.#isSettledByLeader ? undefined : this.#stamping;
+    const stamping =
+      this.#isSingleLeader && this.resolver() !== 'last-write-wins' ? undefined : this.#stamping;
     const validation = this.#validation.functions;
     return new Turn({
       store,
@@ -980,6 +983,7 @@ export class Database {
       forgetsBranches: this.hasRule && this.#context.isLogged !== true,
       lost,
       validation,
+      rule: (areFunctionsKnown) => this.#ruleInForce(areFunctionsKnown),
     });
   }
 
@@ -998,26 +1002,38 @@ export class Database {
 
   /** Applies the rule for conflicts in the background, if there is one. */
   settleConflicts(): void {
-    const ofSiblings = this.hasConflictList ? this.#context.leaderless?.resolver() : undefined;
-    if (ofSiblings !== this.#siblingsRule && this.#gone === undefined) {
-      this.#siblingsRule = ofSiblings;
-      if (this.hasRule && this.#counters.openConflicts !== 0) this.#siblingSettler().addListed();
+    if (this.#gone !== undefined) return;
+    const rule = this.hasConflictList ? this.#ruleInForce() : undefined;
+    // A turn that writes a design document merges nothing, even if that document has no function.
+    const isAnew =
+      rule !== this.#appliedRule?.rule || this.#designChanges !== this.#appliedRule?.designChanges;
+    if (isAnew) {
+      this.#appliedRule = { rule, designChanges: this.#designChanges };
+      this.#settler?.beginAnew();
     }
-    if (!this.#isSettledByLeader || this.#gone !== undefined) return;
+    if (rule === undefined) return;
+    if (this.leaderless !== undefined) {
+      if (isAnew && this.#counters.openConflicts !== 0) this.#siblingSettler().addListed();
+      return;
+    }
     this.#settler ??= new ConflictSettler(this.#context, {
       rework: (id, work) =>
         this.gate.pass(() => this.#writes.rework?.(id, work) ?? this.submitPastGate(work)),
       settings: () => this.#rules,
       maySettle: () => this.hasConflictList && this.#writes.decidesHere?.() !== false,
-      hasValidation: () => this.#validation.functions !== undefined,
+      rule: () => this.#ruleInForce(),
     });
     if (this.#counters.openConflicts !== 0 || this.#settler.mayHaveContested) this.#settler.look();
   }
 
-  /** Whether a leader settles conflicts in the background. The replicas of a leaderless database do it in their turns. */
-  get #isSettledByLeader(): boolean {
-    if (this.#isSingleLeader) return this.resolver() === 'last-write-wins';
-    return this.leaderless === undefined && this.resolver() !== 'keep';
+  #ruleInForce(areFunctionsKnown = true): ResolverRule | undefined {
+    const { isBootstrapping, leaderless } = this.#context;
+    return ruleInForce({
+      chosen: leaderless?.resolver() ?? this.resolver(),
+      isSingleLeader: this.#isSingleLeader,
+      mayHaveValidation: () =>
+        !areFunctionsKnown || this.hasValidation || isBootstrapping?.(this.name) === true,
+    });
   }
 
   async #commitNews(result: TurnResult, options: CommitOptions): Promise<void> {
@@ -1061,10 +1077,8 @@ export class Database {
 
   #adopt(settings: DatabaseSettings): void {
     const { compactions } = this.#applySettings;
-    const resolver = this.resolver();
     this.#applySettings = { ...settings, digest: this.#context.digest };
     this.#rules = rulesOf(this.#applySettings, this.#context);
-    if (this.resolver() !== resolver) this.#settler?.beginAnew();
     if (settings.compactions !== compactions && this.#gone === undefined && !this.isLacking) this.compact();
   }
 

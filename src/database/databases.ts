@@ -120,6 +120,8 @@ export class Databases {
   };
   #inheritedBy: ((name: string) => Inherited) | undefined;
   readonly #inherited = (name: string): Inherited => this.#inheritedBy?.(name);
+  #bootstraps: ((name: string) => boolean) | undefined;
+  readonly #isBootstrapping = (name: string): boolean => this.#bootstraps?.(name) === true;
   #closed = false;
   #isExchanging = false;
 
@@ -153,13 +155,19 @@ export class Databases {
   /** Gives databases the functions of their templates. The node calls this once, after {@link open}. */
   inherit(inheritedBy: (name: string) => Inherited): void {
     this.#inheritedBy = inheritedBy;
-    // Merges that had to wait for a template, or that its function forbade, may be due now.
-    const settleConflicts = () => {
-      for (const database of this.#open.values())
-        if (database.openConflicts() !== 0) database.settleConflicts();
-    };
-    if (this.has(templatesDatabase)) settleConflicts();
-    this.onUpdate(({ name }) => name === templatesDatabase && settleConflicts());
+    this.settleConflicts();
+    this.onUpdate(({ name }) => name === templatesDatabase && this.settleConflicts());
+  }
+
+  /** Tells databases when they may lack a validation function that other replicas have. The node calls this before {@link open}. */
+  holdMergesWhile(isBootstrapping: (name: string) => boolean): void {
+    this.#bootstraps = isBootstrapping;
+  }
+
+  /** Begins the merges that a template or a bootstrap has held up, where they are due now. */
+  settleConflicts(): void {
+    for (const database of this.#open.values())
+      if (database.openConflicts() !== 0) database.settleConflicts();
   }
 
   /** @throws TercetError not_found */
@@ -390,6 +398,7 @@ export class Databases {
       random,
       judge,
       inherited: this.#inherited,
+      isBootstrapping: this.#isBootstrapping,
       sizes: this.#sizes,
       node,
       name,

@@ -1,4 +1,4 @@
-/** Connects the parts that keep a node from answering with a part of its data, and a drop from deleting later writes. */
+/** Connects the parts that keep a node from answering or merging with a part of its data, and a drop from deleting later writes. */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { type DropsContext, openDrops } from '../cluster/wholeness/drops.ts';
@@ -8,12 +8,19 @@ import type { CatalogContext } from '../log/catalog/catalog.ts';
 import { identityOf } from '../log/catalog/replication-choice.ts';
 import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
 import { applyRestTo } from '../multi-leader/regions/region-replicas.ts';
+import { isFilling } from '../replication/wholeness.ts';
 
 type GuardsContext = Omit<DropsContext, 'isCutOff' | 'readBarrier'> &
   Omit<WholenessContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
 
 export async function openGuards(context: GuardsContext) {
-  const { cluster, databases, stage, store } = context;
+  const { cluster, databases, leaderless, stage, store } = context;
+  databases.holdMergesWhile((name) =>
+    databases.replication(name).settings === undefined
+      ? isFilling(stage.now)
+      : leaderless.place(name)?.isWhole !== true,
+  );
+  stage.onChange(() => databases.settleConflicts());
   const drops = await openDrops({
     ...context,
     readBarrier: () => cluster.readBarrier(),

@@ -23,7 +23,6 @@ import { choicesOfSides } from '../../document/text/text-ancestry.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
-import { type DatabaseSettings, resolverIn } from '../settings.ts';
 import { decodeChange, type Head } from '../storage/records.ts';
 import type { ApplySettings } from '../writing/apply.ts';
 import { settle } from '../writing/placing.ts';
@@ -58,11 +57,11 @@ interface SettlerContext {
 interface SettlerHost {
   /** Runs work that adds revisions to this document. */
   readonly rework: (id: string, work: (turn: Turn) => void) => Promise<void>;
-  readonly settings: () => ApplySettings & DatabaseSettings;
+  readonly settings: () => ApplySettings;
   /** False while the list of conflicts is being made, and on a node that does not decide on writes. */
   readonly maySettle: () => boolean;
-  /** Whether functions of design documents decide on writes. */
-  readonly hasValidation: () => boolean;
+  /** See rule-in-force.ts. */
+  readonly rule: () => ResolverRule | undefined;
 }
 
 /** See conflict-list.ts. */
@@ -172,14 +171,12 @@ export class ConflictSettler {
     const from = after(keys.ofNumber(list, this.#seen.get(list) ?? 0));
     for await (const entries of store.scan(keys.range(list, from), { keysOnly: true })) {
       for (const { key } of entries) {
-        const resolver = resolverIn(this.#host.settings());
-        if (resolver === 'keep' || this.#isStopped) return false;
-        // A merge says what no side said, and has no author whom the functions could judge. People settle the conflict instead.
-        if (resolver !== 'last-write-wins' && this.#host.hasValidation()) return false;
+        const rule = this.#host.rule();
+        if (rule === undefined || this.#isStopped) return false;
         const sequence = numberOf(key);
         const change = store.get(keys.ofNumber(keyKinds.sequence, sequence));
         // Undefined when the document has changed since. It then comes again at a later place.
-        if (change !== undefined) await this.#settleOne(decodeChange(change).id, resolver, mayGoOn);
+        if (change !== undefined) await this.#settleOne(decodeChange(change).id, rule, mayGoOn);
         if (!mayGoOn()) return false;
         this.#seen.set(list, sequence);
       }
@@ -208,8 +205,7 @@ export class ConflictSettler {
     await this.#host.rework(id, (turn) => {
       const head = turn.head(id);
       // A function that decides on writes may have come while a thread was merging.
-      const isForbidden = attempt.rule !== 'last-write-wins' && this.#host.hasValidation();
-      if (head === undefined || isForbidden || this.#isGivenUp(head)) return;
+      if (head === undefined || turn.rule !== attempt.rule || this.#isGivenUp(head)) return;
       const begunMs = performance.now();
       step = settleInTurn(turn, head, attempt, this.#host.settings());
       if (attempt.rule === 'text') this.#oweRest(begunMs);

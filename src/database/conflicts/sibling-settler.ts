@@ -1,6 +1,6 @@
 /**
  * Settles the siblings that were too much for their turn (siblings.ts), in the background and with the same result. It also settles
- * those that are there when a database is opened, or gets another rule.
+ * those that are there when a database is opened, or another rule comes into force.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,7 @@ import { recordOf } from '../writing/edited-revision.ts';
 import type { Turn } from '../writing/turn.ts';
 import { beyondBudget, runJob } from './merge-queue.ts';
 import { contentBytesMax, gatherSides } from './merge-sides.ts';
-import { isStillUseful, keepResolution, sidesOf } from './siblings.ts';
+import { isStillUseful, keepResolution, ruleOfSiblings, sidesOf } from './siblings.ts';
 import { historyInTurn } from './turn-marks.ts';
 
 /** Revisions that belong together may need several turns. The rule should see all of them. */
@@ -87,14 +87,14 @@ export class SiblingSettler {
   /** When the document changes meanwhile, the turn of that change settles it, or adds it again. */
   async #settle(id: string): Promise<void> {
     const database = this.#database;
-    const [head, rule] = database.preview((turn) => [turn.head(id), turn.leaderless?.resolver] as const);
-    if (head === undefined || (rule !== 'merge' && rule !== 'last-write-wins')) return;
+    const [head, rule] = database.preview((turn) => [turn.head(id), ruleOfSiblings(turn)] as const);
+    if (head === undefined || rule === undefined) return;
     const leaves = await runInSlices(this.#tenant, this.#read(head, rule));
     if (leaves === undefined) return;
     const merged = rule === 'merge' ? await this.#merge(head, leaves) : undefined;
     await database.submit((turn) => {
       const now = turn.head(id);
-      if (now === undefined || turn.leaderless?.resolver !== rule) return;
+      if (now === undefined || turn.rule !== rule) return;
       if (leavesOf(now) !== leavesOf(head) && !(merged && isStillUseful(now, merged))) return;
       const settings = database.applySettings();
       const sides = leaves.map((leaf) => withContent(turn, now, leaf));

@@ -8,7 +8,17 @@ import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { arrival, bodyValue, collectChanges, edit, openLeaderlessDatabase, write } from '../test-database.ts';
+import {
+  arrival,
+  bodyValue,
+  collectChanges,
+  edit,
+  leaderlessReplication,
+  openLeaderlessDatabase,
+  openTestDatabases,
+  write,
+} from '../test-database.ts';
+import { applyTogether } from '../writing/apply.ts';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [
   string,
@@ -182,5 +192,38 @@ describe('siblings that are too much for a turn', () => {
     await database.conflictsSettled();
     expect([database.read('x').kind, conflictsOf(database, 'x')]).toEqual([kind, []]);
     if (kind === 'found') expect(bodyValue(database, 'x')).toMatchObject({ digit: '1' });
+  });
+});
+
+describe('siblings that may not be merged at once', () => {
+  const sides = [
+    arrival('x', 1, [a], { left: 0, right: 0 }),
+    arrival('x', 2, [b, a], { left: 1, right: 0 }),
+    arrival('x', 2, [c, a], { left: 0, right: 1 }),
+  ];
+
+  it('are merged when the replica has bootstrapped', async () => {
+    const databases = await openTestDatabases();
+    let isBootstrapping = true;
+    databases.holdMergesWhile(() => isBootstrapping);
+    const database = await databases.create('carts', { replication: leaderlessReplication('merge') });
+    await database.insert(sides);
+    await database.conflictsSettled();
+    expect(conflictsOf(database, 'x')).toHaveLength(1);
+    isBootstrapping = false;
+    databases.settleConflicts();
+    await database.conflictsSettled();
+    expect(bodyValue(database, 'x')).toEqual({ left: 1, right: 1 });
+  });
+
+  it.each([
+    ['stay if it has a function', { validate_doc_update: 'function () {}' }, { left: 0, right: 1 }],
+    ['are merged if it has none', {}, { left: 1, right: 1 }],
+  ])('because their batch has a design document %s', async (_, design, shown) => {
+    const database = await openLeaderlessDatabase({ resolver: 'merge' });
+    const arrivals = [...sides, arrival('_design/rules', 1, [d], design)];
+    await database.submit((turn) => applyTogether(turn, arrivals, database.applySettings()));
+    await database.conflictsSettled();
+    expect(bodyValue(database, 'x')).toEqual(shown);
   });
 });

@@ -19,7 +19,6 @@ import { assert } from '../../errors.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type { EditOutcome } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
-import type { EditSettings } from '../writing/edited-revision.ts';
 import { settle } from '../writing/placing.ts';
 import type { Turn } from '../writing/turn.ts';
 import { costOf, turnCostMax, whileRoom } from '../writing/turn-cost.ts';
@@ -64,7 +63,7 @@ export function togetherWhileRoom<Arrival>(
   arrivals: Iterable<Arrival>,
   idOf: (arrival: Arrival) => string,
 ): Iterable<Arrival> {
-  const isSettled = (turn.leaderless?.resolver ?? 'siblings') !== 'siblings';
+  const isSettled = ruleOfSiblings(turn) !== undefined;
   return whileRoom(
     turn,
     arrivals,
@@ -72,10 +71,17 @@ export function togetherWhileRoom<Arrival>(
   );
 }
 
+/** Undefined when siblings stay, and in a database that is not leaderless. */
+export function ruleOfSiblings(turn: Turn): Rule | undefined {
+  const rule = turn.leaderless && turn.rule;
+  assert(rule !== 'text', 'a leaderless database has no rule for texts');
+  return rule;
+}
+
 /** Adds the merge that the rule makes of a document's leaves, if any. Readers see it like any other change. */
 export function settleSiblings(turn: Turn, id: string, settings: SettleSettings): void {
-  const rule = turn.leaderless?.resolver;
-  if (rule === undefined || rule === 'siblings') return;
+  const rule = ruleOfSiblings(turn);
+  if (rule === undefined) return;
   if (turn.leaderless?.leavesSiblings(id) === true) return;
   const head = turn.head(id);
   if (head === undefined || sidesOf(head, rule).length < 2) return;
@@ -95,13 +101,9 @@ export function mergeArrived(turn: Turn, id: string, settings: SettleSettings): 
   if (resolution !== undefined) keepResolution(turn, head, resolution, settings);
 }
 
-/** The documents for {@link mergeArrived}. Texts take too long for that, and no function could judge a merge. */
-export function idsToMerge(
-  turn: Turn,
-  outcomes: readonly EditOutcome[],
-  { mergesText, resolver }: EditSettings,
-): Iterable<string> {
-  if (resolver !== 'merge' || mergesText || turn.leaderless || turn.mayHaveValidation) return [];
+/** The documents for {@link mergeArrived}. Texts take too long for that. */
+export function idsToMerge(turn: Turn, outcomes: readonly EditOutcome[]): Iterable<string> {
+  if (turn.leaderless || turn.rule !== 'merge') return [];
   return new Set(outcomes.flatMap(({ id, kind }) => (kind === 'written' && !turn.isDamaged(id) ? id : [])));
 }
 

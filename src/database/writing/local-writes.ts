@@ -46,7 +46,7 @@ export class LocalWrites implements Writes {
     return this.#inParts(revisions, (turn, part) => {
       const settings = this.#context.settings();
       const outcomes = applyTogether(turn, part, settings);
-      for (const id of idsToMerge(turn, outcomes, settings)) mergeArrived(turn, id, settings);
+      for (const id of idsToMerge(turn, outcomes)) mergeArrived(turn, id, settings);
       return outcomes;
     });
   }

@@ -10,6 +10,7 @@
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayHaveMoreLeaves, treeLeaves } from '../../document/graph/tree-projection.ts';
+import type { ResolverRule } from '../../document/merge/resolve.ts';
 import {
   type Author,
   beforeAllStamps,
@@ -120,6 +121,8 @@ export interface TurnContext {
   readonly lost?: ReadonlyMap<string, LostDocument>;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
+  /** See {@link Turn.rule}. */
+  readonly rule?: (areFunctionsKnown: boolean) => ResolverRule | undefined;
 }
 
 /** A document that the disk damaged; see mending.ts. */
@@ -295,8 +298,9 @@ export class Turn {
     return passed === this.#context.validation && this.#areFunctionsKnown;
   }
 
-  get mayHaveValidation(): boolean {
-    return this.#context.validation !== undefined || !this.#areFunctionsKnown;
+  /** The rule by which this turn may resolve conflicts from now on; see rule-in-force.ts. */
+  get rule(): ResolverRule | undefined {
+    return this.#context.rule?.(this.#areFunctionsKnown);
   }
 
   /** Records that a design document is about to change, so the functions that will decide are not known yet. */

@@ -125,6 +125,7 @@ export class Rejoining {
     if (!isEnough()) return;
     await set.database.leaderless?.noteWhole(set.since);
     sets.notedWhole(set);
+    set.database.settleConflicts();
     this.#fills.delete(set.identity);
     log.info(
       { database: set.database.name, from: filling.taken().map(({ node }) => node) },

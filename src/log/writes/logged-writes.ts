@@ -243,7 +243,7 @@ export class LoggedWrites implements Writes {
     if (this.#context.region === undefined) return part;
     const settings = this.#settings();
     const news = part.flatMap(({ logged, outcome }) => (logged.length > 0 ? outcome : []));
-    const ids = new Set(idsToMerge(turn, news, settings));
+    const ids = new Set(idsToMerge(turn, news));
     const withMerge = ({ logged, outcome }: Checked) => {
       const { id } = outcome;
       const isLast = logged.length > 0 && ids.delete(id);
