@@ -105,4 +105,4 @@ groups:
         expr: time() - (max(max_over_time(tercet_last_backup_timestamp_seconds[2d])) or vector(0)) > 2 * 86400
         for: 1h
         annotations:
-          summary: "No node has sent a full backup for two days"
+          summary: "No whole backup has been taken for two days"

@@ -1,6 +1,6 @@
 /**
  * Reads a backup line by line, and checks that it is complete. Each part ends with the number of its lines and their
- * digest, and the parts together must have every database that the first one names (docs/operating/backup.md). No more than one
+ * digest, and the parts together must have every database that the first one names, or say that they lack it (docs/operating/backup.md). No more than one
  * line is in memory.
  *
  * Editors and transfers add carriage returns, empty lines and a byte-order mark. These stand outside of the JSON, and are ignored.
@@ -23,10 +23,19 @@ export interface BackupHeader {
   readonly elsewhere: Readonly<Record<string, readonly string[]>>;
   /** Says what the backup may lack, because nodes did not answer. */
   readonly behind: readonly string[];
+  /** Those of `databases` that had been deleted when the command asked another node for them. */
+  readonly deleted?: readonly string[];
+}
+
+/** Data that no node could read. A leaf of that database may have incomplete contents, and then does not count. */
+export interface Lack {
+  /** Describes the data, and gives the reason. */
+  readonly lacks: string;
+  readonly database: string;
 }
 
 /** The kind of a line is the name of its first member. */
-export type LineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'end';
+export type LineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
 
 export interface BackupLine {
   readonly kind: LineKind;
@@ -42,6 +51,7 @@ const kinds: readonly (readonly [start: string, kind: LineKind])[] = [
   ['{"attachments":', 'attachments'],
   ['{"local":', 'local'],
   ['{"database":', 'database'],
+  ['{"lacks":', 'lacks'],
   ['{"end":', 'end'],
   ['{"tercet_backup":', 'header'],
 ];
@@ -79,6 +89,7 @@ export async function* backupLines(
       for (const name of databases) missing.delete(name);
       part = { digest: createHash('sha256'), lines: 0 };
     }
+    if (line.kind === 'lacks') missing.delete(parseLine<Lack>(line).database);
     if (line.kind === 'end') {
       const { end, sha256 } = parseLine<{ readonly end: number; readonly sha256: string }>(line);
       if (part?.lines !== end || part.digest.digest('hex') !== sha256)

@@ -5,6 +5,7 @@ import { templatesDatabase } from '../database/databases.ts';
 import { nearest } from '../nearest-name.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';
+import { BackupGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
@@ -65,10 +66,12 @@ export async function restore(argv: readonly string[]): Promise<number> {
   const node = runningNode(values, process.env);
   try {
     return await withBackupFile(operands[0] ?? '', async (path) => {
-      const names = await check(path, wish);
+      const gaps = new BackupGaps();
+      const names = await check(path, wish, gaps);
       const report = new RestoreReport(progress, names.length);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
       report.end();
+      for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
       if (wish.ids !== undefined && !wish.overwrites && report.has('newer'))
         progress.print('--overwrite sets a newer document back to the content of the backup.');
       return report.has('refused') ? 1 : 0;
@@ -102,11 +105,16 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
 }
 
 /** Reads the whole file before anything is written, so a damaged one changes nothing. @returns the databases to restore */
-async function check(path: string, { database, ids, progress, withReplications }: Wish): Promise<string[]> {
+async function check(
+  path: string,
+  { database, ids, progress, withReplications }: Wish,
+  gaps: BackupGaps,
+): Promise<string[]> {
   const names: string[] = [];
   const unseen = new Set(ids);
   let documents = 0;
   for await (const line of linesIn(path)) {
+    gaps.take(line);
     if (line.kind === 'database') names.push(parseLine<DatabaseSettings>(line).database);
     if (line.kind !== 'doc') continue;
     if (unseen.size > 0 && names.at(-1) === database) {
@@ -118,6 +126,9 @@ async function check(path: string, { database, ids, progress, withReplications }
       progress.show(`Checking the backup: ${documents.toLocaleString('en')} documents`);
   }
   if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
+  const [lack] = gaps.lacks(database);
+  if (lack !== undefined && (!names.includes(database) || unseen.size > 0))
+    throw new OptionsError(`The backup lacks ${lack}`);
   if (!names.includes(database)) throw noSuchDatabase(database, names);
   if (unseen.size === 0) return names.filter((name) => name === database);
   const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');

@@ -12,12 +12,14 @@ const inlineBytesMax = 3_000_000;
 const heldBytesMax = 16_000_000;
 
 export class RestoredContents {
+  length = 0;
   #held: Buffer[] = [];
   #heldBytes = 0;
   #directory: string | undefined;
 
   /** @throws OptionsError */
   async add(bytes: Buffer): Promise<void> {
+    this.length += bytes.length;
     this.#held.push(bytes);
     this.#heldBytes += bytes.length;
     if (this.#heldBytes <= heldBytesMax) return;

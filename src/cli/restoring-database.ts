@@ -130,6 +130,8 @@ export class RestoringDatabase {
     const { contents: kept, document } = this.#last;
     this.#last = undefined;
     try {
+      // The backup could not read the rest, and a line of it says so.
+      if (kept.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) return;
       const contents = await kept.whole();
       if (contents instanceof Blob) {
         await this.#send();

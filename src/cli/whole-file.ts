@@ -7,11 +7,16 @@ import type { Writable } from 'node:stream';
 import { OptionsError } from '../config.ts';
 import { codeOf, syncDirectory } from '../store/data-directory.ts';
 
-/** @param unwritable words a failure of the disk @throws OptionsError, and what `write` throws */
+/**
+ * @param unwritable words a failure of the disk
+ * @param finalPath may choose another name when the content is known
+ * @throws OptionsError, and what `write` throws
+ */
 export async function toWholeFile<Told>(
   path: string,
   write: (target: Writable) => Promise<Told>,
   unwritable: (cause: Error) => Error,
+  finalPath: (told: Told) => string = () => path,
 ): Promise<Told> {
   // Renaming would replace a device or a pipe. A path that cannot be looked at fails below, with the reason.
   if ((await stat(path).catch(() => undefined))?.isFile() === false)
@@ -19,7 +24,7 @@ export async function toWholeFile<Told>(
   const unfinished = `${path}.unfinished`;
   try {
     const told = await write(createWriteStream(unfinished, { mode: 0o600, flush: true }));
-    await rename(unfinished, path);
+    await rename(unfinished, finalPath(told));
     await syncDirectory(dirname(path));
     return told;
   } catch (error) {

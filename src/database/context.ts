@@ -8,6 +8,7 @@ import type { SizeRules } from './admission/size-limit.ts';
 import type { Judge, ValidationContext } from './admission/validation.ts';
 import type { Database } from './database.ts';
 import type { LeaderlessOptions } from './leaderless/leaderless.ts';
+import type { RecordHolds } from './storage/record-holds.ts';
 import type { Writes } from './writing/writes.ts';
 
 export interface DatabaseContext {
@@ -17,6 +18,7 @@ export interface DatabaseContext {
   /** All keys of the database. */
   readonly range: KeyRange;
   readonly store: Store;
+  readonly holds: RecordHolds;
   readonly digest: Digest;
   readonly clock: Clock;
   readonly random: Random;

@@ -153,7 +153,6 @@ export class Database {
   #rules: ApplySettings & DatabaseSettings;
   #compaction: Promise<void> | undefined;
   #isCompactionAsked = false;
-  #compactionHolds = 0;
   #newDocuments = 0;
   #gone: TercetError | undefined;
 
@@ -532,9 +531,9 @@ export class Database {
    * the snapshot is closed.
    * @param release the function that `holdCompaction` returned
    */
-  snapshot(release: () => void): DatabaseSnapshot {
+  snapshot(release: () => void, onLost?: (error: TercetError) => void): DatabaseSnapshot {
     this.#mustExist();
-    return snapshotOf(this.#context, release);
+    return snapshotOf(this.#context, release, onLost);
   }
 
   // --- local documents
@@ -849,13 +848,20 @@ export class Database {
    */
   compact(): void {
     this.#mustExist();
+    if (this.#isCompactionAsked) return;
     this.#isCompactionAsked = true;
-    if (this.#compactionHolds > 0) return;
-    this.#compaction ??= this.#compact();
+    this.#compactWhenFree();
+  }
+
+  #compactWhenFree(): void {
+    this.#context.holds.whenFree(this.#context.keys.number, () => {
+      if (this.#isCompactionAsked && this.#gone === undefined) this.#compaction ??= this.#compact();
+    });
   }
 
   async #compact(): Promise<void> {
-    while (this.#isCompactionAsked && this.#compactionHolds === 0 && this.#gone === undefined) {
+    const { holds, keys } = this.#context;
+    while (this.#isCompactionAsked && !holds.isHeld(keys.number) && this.#gone === undefined) {
       this.#isCompactionAsked = false;
       const context = {
         ...this.#context,
@@ -868,20 +874,18 @@ export class Database {
     }
     // This must happen before anything else runs, so that the next request starts a new compaction.
     this.#compaction = undefined;
+    this.#compactWhenFree();
   }
 
-  /** Resolves when no compaction is running. The next one can begin only after the returned function was called. */
+  /**
+   * Resolves when no compaction is running. Until the returned function is called, no compaction begins, and the records stay on the
+   * disk even if the database is replaced or deleted.
+   */
   async holdCompaction(): Promise<() => void> {
     this.#mustExist();
-    this.#compactionHolds += 1;
+    const release = this.#context.holds.hold(this.#context.keys.number);
     await this.#compaction;
-    let isHeld = true;
-    return () => {
-      if (!isHeld) return;
-      isHeld = false;
-      this.#compactionHolds -= 1;
-      if (this.#compactionHolds === 0 && this.#isCompactionAsked && this.#gone === undefined) this.compact();
-    };
+    return release;
   }
 
   /** Resolves when all writes that were accepted before are durable. */

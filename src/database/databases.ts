@@ -25,6 +25,7 @@ import type { Database } from './database.ts';
 import { openDatabase } from './database.ts';
 import type { Replication } from './model.ts';
 import { keepSettings, returnSettings } from './settings-document.ts';
+import { RecordHolds } from './storage/record-holds.ts';
 import type { Writes } from './writing/writes.ts';
 
 export interface DatabasesContext {
@@ -97,6 +98,7 @@ export class Databases {
   /** The store through which all open databases write. */
   readonly store: WatchedStore;
   readonly #context: DatabasesContext;
+  readonly #holds = new RecordHolds();
   readonly #open = new Map<string, Database>();
   readonly #numbers = new Map<string, number>();
   readonly #replications = new Map<string, Replication>();
@@ -393,6 +395,7 @@ export class Databases {
     // Every member is spelled out, because V8 gives an object with spread members a description of its own in memory.
     const database = await openDatabase({
       store,
+      holds: this.#holds,
       digest,
       clock,
       random,
@@ -429,7 +432,14 @@ export class Databases {
    */
   openCopy(name: string, { incarnation, number }: CatalogRecord): Promise<Database> {
     const place = { name, incarnation, keys: new DatabaseKeys(number), range: databaseRange(number) };
-    return openDatabase({ ...this.#context, ...place, isLogged: true, isCopy: true, onCommit: () => {} });
+    return openDatabase({
+      ...this.#context,
+      ...place,
+      holds: this.#holds,
+      isLogged: true,
+      isCopy: true,
+      onCommit: () => {},
+    });
   }
 
   /** Counts one database after the other, because each count reads all documents once. */
@@ -464,9 +474,13 @@ export class Databases {
 
   /** Deletes the keys of a number, a batch at a time. The number must be durably dropped, or only reserved. */
   sweepLater(number: number): void {
-    this.#sweeping = this.#sweeping
-      .then(() => this.#sweep(number))
-      .catch((cause) => this.#context.onBackgroundFailure('removing a deleted database', cause));
+    this.#holds.whenFree(number, () => {
+      // The marker is still there, so the next start continues.
+      if (this.#closed) return;
+      this.#sweeping = this.#sweeping
+        .then(() => this.#sweep(number))
+        .catch((cause) => this.#context.onBackgroundFailure('removing a deleted database', cause));
+    });
   }
 
   async #sweep(number: number): Promise<void> {

@@ -4,7 +4,7 @@ import { failure } from '../errors.ts';
 import { type Listed, listByQueries, listDocuments } from './endpoints/all-documents.ts';
 import { compareReplicas } from './endpoints/anti-entropy.ts';
 import { deleteAttachment, putAttachment, readAttachment } from './endpoints/attachments.ts';
-import { backUp } from './endpoints/backup.ts';
+import { backUp, confirmBackup } from './endpoints/backup.ts';
 import { readBulk } from './endpoints/bulk-reading.ts';
 import { writeBulk } from './endpoints/bulk-writing.ts';
 import { changes } from './endpoints/changes.ts';
@@ -147,7 +147,7 @@ export const routes: Routes = {
     ],
     ['_news', server('anyone', { POST: news })],
     ['_shared', server('anyone', { GET: listShared, DELETE: leaveShared })],
-    ['_backup', server('admin', { GET: backUp })],
+    ['_backup', server('admin', { GET: backUp, POST: confirmBackup })],
     ['_replicate', server('admin', { POST: replicate })],
     ['_scheduler', server('admin', { GET: scheduler, POST: tryReplication })],
     ['_active_tasks', server('admin', { GET: activeTasks })],

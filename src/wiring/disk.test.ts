@@ -14,6 +14,8 @@ test('a reader that is still at work when its node has stopped gets an operating
   const reader = database.snapshot(await database.holdCompaction()).documents[Symbol.asyncIterator]();
   await reader.next();
   await node.close();
+  // The second document came from the disk together with the first.
+  await reader.next();
   await expect(reader.next()).rejects.toMatchObject({ code: 'service_unavailable' });
 });
 

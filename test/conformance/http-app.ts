@@ -70,6 +70,8 @@ export interface TestApp {
   readonly defects: unknown[];
   /** What the log would say of pages. */
   readonly toldOfPages: string[];
+  /** Changes a stored value, as a broken disk does. */
+  spoil(key: Uint8Array): void;
   /** How many entries the store has, of documents, contents and everything else. */
   entryCount(): Promise<number>;
   /** How many groups of commits were made durable so far. */
@@ -150,6 +152,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const url = `http://127.0.0.1:${port}`;
   return {
     ...{ url, port, databases, defects, toldOfPages, warnings, server: app.server },
+    spoil: (key) => store.spoil(key),
     syncCount: () => store.syncCount(),
     entryCount: () => entryCount(store),
     request: (method, path, body, headers) =>

@@ -1,6 +1,7 @@
 /** `GET /_backup`, beside what else happens on the node. */
 
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { failure } from '../../src/errors.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;
@@ -64,18 +65,20 @@ test('a database that is deleted while a backup begins is not in it, and holds n
   await expect.poll(async () => (await app.request('GET', `/notes/a?rev=${rev}`)).status).toBe(404);
 });
 
-test('a database that is deleted before its turn does not end the backup of the others', async () => {
-  for (const name of ['passing', 'staying']) await app.request('PUT', `/${name}`);
-  vi.spyOn(app.databases.get('notes'), 'localDocuments').mockImplementation(async function* () {
-    await app.request('DELETE', '/passing');
-    yield [];
-  });
-  const lines = linesOf((await app.request('GET', '/_backup')).text);
-  expect(lines.flatMap(({ database }) => database ?? [])).toEqual([
-    '_replicator',
-    '_users',
-    'notes',
-    'staying',
+test('a database that cannot be read is left to other nodes, and the metric does not count the backup', async () => {
+  const broken = await startTestApp();
+  onTestFinished(() => broken.close());
+  for (const name of ['damaged', 'sound']) await broken.request('PUT', `/${name}`);
+  await broken.databases.get('damaged').retire(failure('damaged_data'));
+  const [head] = linesOf((await broken.request('GET', '/_backup')).text);
+  expect([head.databases, head.elsewhere]).toEqual([
+    ['_replicator', '_users', 'sound'],
+    { damaged: [head.node] },
   ]);
-  expect(lines.at(-1)).toHaveProperty('end');
+  expect((await broken.request('GET', '/metrics')).text).not.toContain('last_backup');
+});
+
+test('only a moment that has passed counts as that of a backup', async () => {
+  for (const made_at of [undefined, 7, 'yesterday', '2999-01-01T00:00:00.000Z'])
+    expect((await app.request('POST', '/_backup', { made_at })).status).toBe(400);
 });

@@ -17,6 +17,7 @@ import type { Revision } from '../../src/document/graph/revision.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { strategyNames } from '../../src/strategies.ts';
 import { createProxyServer } from '../proxy-server.ts';
+import { runOn } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
@@ -39,18 +40,8 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => Promise.all([source.close(), target.close(), files.close()]));
 
-async function run(command: typeof restore, { url }: { readonly url: string }, ...words: readonly string[]) {
-  let text = '';
-  const printing = vi.spyOn(process.stderr, 'write').mockImplementation((line) => {
-    text += line;
-    return true;
-  });
-  try {
-    return { code: await command([file, '--url', url, '--user', 'root:word', ...words]), text };
-  } finally {
-    printing.mockRestore();
-  }
-}
+const run = (command: typeof restore, at: { readonly url: string }, ...words: readonly string[]) =>
+  runOn(file, command, at, ...words);
 
 const succeeded = { code: 0, text: expect.any(String) };
 const backUp = async () => expect(await run(backup, source.nodes[0]!)).toEqual(succeeded);

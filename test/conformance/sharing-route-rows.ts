@@ -62,6 +62,7 @@ const ofServer: readonly Row[] = [
   ...reading('server', '/_scheduler/jobs', '/_node/_local/_config', '/_cluster', '/_cluster/overview'),
   ...reading('server', '/_templates/_all_docs', '/_templates/_design/leaderless', '/_users/_all_docs'),
   ['POST /_cluster_setup', 'server', 201, body({ action: 'finish_cluster' })],
+  ['POST /_backup', 'server', 200, body({ made_at: '2020-01-01T00:00:00.000Z' })],
   ['POST /_dbs_info', 'server', 200, body({ keys: ['{db}'] })],
   ['POST /_db_updates', 'server', 200, empty],
   ['POST /_replicate', 'server', 200, body({ source: '{db}', target: 'copy-{db}', create_target: true })],

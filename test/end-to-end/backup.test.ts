@@ -314,7 +314,8 @@ test('sign-up is open again in a new cluster, and a _users in use keeps its _sec
 
 test('a wrong file, a server that is no node and a release without backups get one sentence each', async () => {
   const other = createServer((request, response) => {
-    if (request.url === '/_backup') response.writeHead(404).end('{"error":"not_found","reason":"missing"}');
+    if (request.url?.startsWith('/_backup'))
+      response.writeHead(404).end('{"error":"not_found","reason":"missing"}');
     else response.end('<html>');
   });
   await once(other.listen(0, '127.0.0.1'), 'listening');

@@ -172,7 +172,7 @@ function openNext(
 ): OpenRevision {
   const head = source.head ?? headOf(context, source.id);
   source.head = head === undefined || head.body.length > keptHeadBytesMax ? undefined : head;
-  return head === undefined ? { kind: 'missing', revision } : open(context, head, revision, options);
+  return head === undefined ? { kind: 'missing', revision } : openIn(context, head, revision, options);
 }
 
 export function headOf(context: DocumentContext, id: string): Head | undefined {
@@ -248,7 +248,12 @@ function withoutOldEnds(
   return revisions.filter((revision) => !(hasDerivedForm(revision) && generationOf(revision) <= through));
 }
 
-function open(context: DocumentContext, head: Head, text: string, options: OpenOptions): OpenRevision {
+export function openIn(
+  context: DocumentContext,
+  head: Head,
+  text: string,
+  options: OpenOptions,
+): OpenRevision {
   const revision = parseRevision(text);
   const body = revision === undefined ? undefined : bodyOf(context, head, revision);
   if (revision === undefined || body === undefined) return { kind: 'missing', revision: text };

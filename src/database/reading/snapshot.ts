@@ -8,20 +8,30 @@
 
 import { type Revision, revisionOf } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
+import type { TercetError } from '../../errors.ts';
+import { changedOnDisk, isLost } from '../../store/changed-on-disk.ts';
 import { keyKinds, textOf } from '../../store/keys.ts';
+import { type LocalDocument, localDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';
 import { decodeHead, type Head } from '../storage/records.ts';
 import { idRange } from './all-documents.ts';
-import { endScan, openRevisions, type ReadContext } from './reads.ts';
+import { endScan, openIn, openRevisions, type ReadContext } from './reads.ts';
 
 export interface DatabaseSnapshot {
   /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
   readonly documents: AsyncIterable<DocumentRevision>;
+  /** They are read when their turn comes. */
+  readonly localDocuments: AsyncIterable<readonly LocalDocument[]>;
   /** Must be called at the end, even when nothing was read. */
   close(): Promise<void>;
 }
 
-export function snapshotOf(context: ReadContext, release: () => void): DatabaseSnapshot {
+/** @param onLost hears of each document that the disk has damaged, which is then left out. Without it, reading throws. */
+export function snapshotOf(
+  context: ReadContext,
+  release: () => void,
+  onLost?: (error: TercetError) => void,
+): DatabaseSnapshot {
   const { from, to } = context.keys.range(keyKinds.head);
   const designs = idRange(context.keys, keyKinds.head, {
     startKey: '_design/',
@@ -29,17 +39,26 @@ export function snapshotOf(context: ReadContext, release: () => void): DatabaseS
     inclusiveEnd: false,
   });
   const unread = [designs, { from, to: designs.from }, { from: designs.to, to }].map((range) =>
-    context.store.scan(range),
+    context.store.scan(range, onLost && { onLost: ({ key }) => onLost(changedOnDisk(key)) }),
   );
   async function* documents() {
     for (let heads = unread.shift(); heads !== undefined; heads = unread.shift()) {
-      for await (const chunk of heads)
-        for (const { key, value } of chunk) yield* leavesOf(context, decodeHead(textOf(key), value));
+      for await (const chunk of heads) {
+        for (const { key, value } of chunk) {
+          try {
+            yield* leavesOf(context, decodeHead(textOf(key), value));
+          } catch (error) {
+            if (onLost === undefined || !isLost(error)) throw error;
+            onLost(error as TercetError);
+          }
+        }
+      }
     }
   }
   const reading = documents();
   return {
     documents: reading,
+    localDocuments: localDocuments(context, {}),
     async close() {
       release();
       await reading.return();
@@ -49,7 +68,8 @@ export function snapshotOf(context: ReadContext, release: () => void): DatabaseS
 }
 
 /** The leaves of the tree, with the tombstones that end merged branches. Without these, a merged side would return as a conflict. */
-function* leavesOf(context: ReadContext, { graph, id }: Head): Generator<DocumentRevision> {
+function* leavesOf(context: ReadContext, head: Head): Generator<DocumentRevision> {
+  const { graph, id } = head;
   const leaves = treeLeaves(graph, context.digest);
   /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */
   const given = new Set<Revision>();
@@ -58,12 +78,14 @@ function* leavesOf(context: ReadContext, { graph, id }: Head): Generator<Documen
       .filter(({ derivedFrom }) => (derivedFrom !== undefined) === areEnds)
       .map(({ revision }) => revision);
   for (const areEnds of leaves.length > graph.leaves.length ? [false, true] : [false]) {
-    for (const leaf of openRevisions(context, id, wanted(areEnds), {
-      path: true,
-      pathUntil: areEnds ? given : undefined,
-    })) {
-      // A leaf that was purged in the meantime is left out.
-      if (leaf.kind !== 'found') continue;
+    const options = { path: true, pathUntil: areEnds ? given : undefined };
+    for (const revision of wanted(areEnds)) {
+      // The present head may have forgotten the leaf, after more edits than its history keeps. But it has the body of a leaf that
+      // has become the winner.
+      const then = openIn(context, head, revision, options);
+      const [leaf] = then.kind === 'found' ? [then] : openRevisions(context, id, [revision], options);
+      // A losing leaf that was purged in the meantime is left out.
+      if (leaf?.kind !== 'found') continue;
       const { ids, start } = leaf.document.path!;
       if (leaves.length > 1)
         for (const [back, digest] of ids.entries()) given.add(revisionOf(start - back, digest));

@@ -8,9 +8,14 @@
  *     {"doc":{"_id":"a","_rev":"1-…","_revisions":…}}                  each leaf
  *     {"data":"aGVsbG8="}                                              the contents, one after the other
  *     {"local":{"_id":"_local/x",…}}
+ *     {"lacks":"data of calendar: …","database":"calendar"}            for each value that the disk has damaged
  *     {"end":5,"sha256":…}                                             how many lines there were, and their digest
  *
  * A file without the last line is not a complete backup.
+ *
+ * 1. Each database is in `databases` or in `elsewhere`. One in `databases` is written as it was at `made_at`, even if it is switched,
+ *    replaced or deleted before its turn.
+ * 2. The metric counts only a backup of all databases that lacks nothing.
  */
 
 import { createHash } from 'node:crypto';
@@ -18,126 +23,190 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure, noDatabase } from '../../errors.ts';
+import { failure, noDatabase, type TercetError } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
+import { isLost } from '../../store/changed-on-disk.ts';
+import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import { sendJson } from '../exchange/respond.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
+import { member } from '../input/json-guard.ts';
 import { shownReplication } from './database.ts';
+import { catchUp } from './sharing.ts';
 
 const backupFormat = 1;
 /** Bytes of a content in one line, before base64: a multiple of three, so that each line can be decoded by itself. */
 const dataBytes = 196_608;
 
 export async function backUp(exchange: Exchange): Promise<void> {
-  const { databases, node } = exchange.services;
-  await exchange.services.wholeness?.admitAll('contents');
-  const { elsewhere, names } = wanted(exchange);
+  const { query, services } = exchange;
+  await services.wholeness?.admitAll('contents');
+  const { isCurrent, names } = await wanted(exchange);
   const answer = startStream(exchange, { contentType: 'application/x-ndjson' });
   if (answer === undefined) return;
   const lines = new Lines(answer);
-  const behind = await catchUp(exchange, names);
-  const isThere = (database: Database) =>
-    databases.has(database.name) && databases.get(database.name) === database;
-  const present = names.filter((name) => databases.has(name)).map((name) => databases.get(name));
+  const readable = names.flatMap((name) => readableHere(exchange, name) ?? []);
   const held = await Promise.all(
-    present.map(async (database) => ({ database, release: await database.holdCompaction() })),
+    readable.map(async (database) => ({ database, release: await database.holdCompaction() })),
   );
-  // All snapshots are taken in one turn of the event loop, so they show the same moment. Databases deleted before it are left
-  // out.
-  const snapshots = held
-    .filter(({ database }) => isThere(database))
-    .map(({ database, release }) => ({ database, snapshot: database.snapshot(release) }));
-  const madeAt = new Date().toISOString();
+  const taken: Taken[] = [];
   try {
+    const behind = isCurrent ? [] : ['the last changes of databases and rights: no leader confirms them'];
+    behind.push(...(await catchUpOn(exchange, readable)));
+    // All snapshots are taken in one turn of the event loop, so they show the same moment.
+    for (const { database, release } of held) {
+      if (readableHere(exchange, database.name) !== database) release();
+      else taken.push(take(exchange, database, release));
+    }
+    const madeAt = new Date();
+    const here = new Set(taken.map(({ database }) => database.name));
+    const away = names.filter((name) => !here.has(name) && services.databases.has(name));
     lines.json({
       tercet_backup: backupFormat,
-      made_at: madeAt,
-      version: node.version,
-      node: node.name,
-      cluster: node.clusterUuid,
-      elsewhere,
+      made_at: madeAt.toISOString(),
+      version: services.node.version,
+      node: services.node.name,
+      cluster: services.node.clusterUuid,
+      elsewhere: Object.fromEntries(away.map((name) => [name, holdersOf(exchange, name)])),
       behind,
-      databases: snapshots.map(({ database }) => database.name),
+      databases: [...here],
     });
-    for (const { database, snapshot } of snapshots) {
-      // Among thousands of databases one may well be deleted before its turn. The others are still worth a backup.
-      if (isThere(database)) await writeDatabase(lines, exchange, database, snapshot);
-      await lines.flushIfFull();
-    }
+    for (const each of taken) await writeDatabase(lines, each);
     lines.end();
-    if (!exchange.query.has('database')) {
-      exchange.response.once('finish', () => {
-        exchange.shared.counters.backupAtMs = Date.parse(madeAt);
-      });
-    }
+    const isWhole =
+      !query.has('database') &&
+      away.length + behind.length === 0 &&
+      taken.every(({ lacks }) => lacks.length === 0);
+    if (isWhole && query.get('confirm') !== 'later')
+      exchange.response.once('finish', () => count(exchange, madeAt.getTime()));
     answer.end();
   } finally {
-    await Promise.all(snapshots.map(({ snapshot }) => snapshot.close()));
+    for (const { release } of held) release();
+    await Promise.all(taken.map(({ snapshot }) => snapshot.close()));
   }
 }
 
-interface Wanted {
-  readonly names: readonly string[];
-  /** Leaderless databases of which this node has no whole copy, with the nodes that have one. */
-  readonly elsewhere: Readonly<Record<string, readonly string[]>>;
+/** `POST /_backup`: a client has stored a whole backup, which it may have gathered from several nodes. */
+export async function confirmBackup(exchange: Exchange): Promise<void> {
+  const madeAt = member(await readJsonObject(exchange), 'made_at');
+  const atMs = typeof madeAt === 'string' ? Date.parse(madeAt) : Number.NaN;
+  // A moment in the future would silence the alert.
+  if (!(atMs <= Date.now())) throw failure('bad_request', '`made_at` must be that of a backup of this node.');
+  count(exchange, atMs);
+  sendJson(exchange, 200, { ok: true });
 }
 
-/** @throws TercetError `not_found` */
-function wanted({ query, services: { cluster, databases, leaderless } }: Exchange): Wanted {
+function count({ shared: { counters } }: Exchange, atMs: number): void {
+  counters.backupAtMs = Math.max(atMs, counters.backupAtMs ?? 0);
+}
+
+/** The names of the databases, and whether the leader has confirmed them. @throws TercetError `not_found` */
+async function wanted(exchange: Exchange) {
+  const { cluster, databases } = exchange.services;
   if (cluster?.hasDocuments() === false) {
     throw failure(
       'service_unavailable',
       'This node is a witness, which keeps no documents: ask another node.',
     );
   }
-  const one = query.get('database');
-  if (one !== undefined && !databases.has(one)) throw noDatabase();
-  const all = one === undefined ? databases.names() : [one];
-  const away = all.flatMap((name) => {
-    const place = leaderless?.place(name);
-    return place === undefined || place.isWhole ? [] : [[name, place.owners] as const];
-  });
-  const elsewhere = Object.fromEntries(away);
-  return { names: all.filter((name) => !Object.hasOwn(elsewhere, name)), elsewhere };
+  const isCurrent = await catchUp(exchange);
+  while (databases.isExchanging) await databases.exchanged();
+  const one = exchange.query.get('database');
+  if (one === undefined || databases.has(one))
+    return { isCurrent, names: one === undefined ? databases.names() : [one] };
+  if (isCurrent) throw noDatabase();
+  throw failure(
+    'service_unavailable',
+    'This node does not know the database, and no leader says whether it exists.',
+  );
+}
+
+/** Undefined unless this node has a whole replica that it can read now. */
+function readableHere({ services }: Exchange, name: string): Database | undefined {
+  const { databases, leaderless, wholeness } = services;
+  if (!databases.has(name) || leaderless?.place(name)?.isWhole === false) return undefined;
+  const database = databases.get(name);
+  return database.isRetired || database.isLacking || wholeness?.holdsUp(name, 'read') ? undefined : database;
+}
+
+/** The nodes to ask for a database. This node may be among them, because its replica may have been exchanged a moment ago. */
+function holdersOf(
+  { services: { cluster, databases, leaderless, node } }: Exchange,
+  name: string,
+): readonly string[] {
+  if (cluster === undefined || databases.replication(name).reference === undefined) return [node.name];
+  const members = cluster.status().members.filter(({ kind }) => kind !== 'witness');
+  return leaderless?.place(name)?.owners ?? members.map((each) => each.name);
 }
 
 /** Fetches all writes that any node acknowledged before this request. Resolves with descriptions of those that may be missing. */
-async function catchUp({ services }: Exchange, names: readonly string[]): Promise<readonly string[]> {
+async function catchUpOn({ services }: Exchange, wanted: readonly Database[]): Promise<readonly string[]> {
   const { databases, strategies } = services;
   const behind: string[] = [];
   for (const [name, strategy] of Object.entries<Strategy>(strategies ?? {})) {
-    const own = names.filter((each) => databases.replication(each).strategy === name);
-    if (own.length > 0) behind.push(...(await strategy.catchUp(own)));
+    const own = wanted.filter(
+      (each) => !each.isRetired && databases.replication(each.name).strategy === name,
+    );
+    if (own.length > 0) behind.push(...(await strategy.catchUp(own.map((each) => each.name))));
   }
   return behind;
 }
 
-async function writeDatabase(
-  lines: Lines,
-  exchange: Exchange,
-  database: Database,
-  snapshot: DatabaseSnapshot,
-): Promise<void> {
-  const { name } = database;
-  lines.json({
-    database: name,
+interface Taken {
+  readonly database: Database;
+  readonly settings: object;
+  readonly snapshot: DatabaseSnapshot;
+  /** Describes each value that the disk has damaged, as far as the snapshot has been read. */
+  readonly lacks: string[];
+}
+
+function take(exchange: Exchange, database: Database, release: () => void): Taken {
+  const lacks: string[] = [];
+  const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
+  return { database, settings: settingsOf(exchange, database), snapshot, lacks };
+}
+
+/** Returns a handler that notes damage, and throws any other error again. */
+function noteLoss(lacks: string[], what: string): (error: unknown) => void {
+  return (error) => {
+    if (!isLost(error)) throw error;
+    lacks.push(`${what}: ${(error as TercetError).reason}`);
+  };
+}
+
+function settingsOf(exchange: Exchange, database: Database): object {
+  return {
+    database: database.name,
     documents: database.documentCount(),
     replication: shownReplication(exchange, database),
-    n_wanted: exchange.services.databases.replication(name).settings?.nWanted,
+    n_wanted: exchange.services.databases.replication(database.name).settings?.nWanted,
     security: database.security(),
     revs_limit: database.revisionsLimit(),
     purged_infos_limit: database.purgedInfosLimit(),
-  });
-  for await (const document of snapshot.documents) {
-    await writeLeaf(lines, database, document);
-    await lines.flushIfFull();
-  }
-  for await (const documents of database.localDocuments({})) {
-    for (const { body, id } of documents) {
-      if (!isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
+  };
+}
+
+async function writeDatabase(lines: Lines, { database, lacks, settings, snapshot }: Taken): Promise<void> {
+  const { name } = database;
+  lines.json(settings);
+  try {
+    for await (const document of snapshot.documents) {
+      await writeLeaf(lines, database, document).catch((error: unknown) =>
+        noteLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
+      );
+      await lines.flushIfFull();
     }
-    await lines.flushIfFull();
+    for await (const documents of snapshot.localDocuments) {
+      for (const { body, id } of documents) {
+        if (!isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
+      }
+      await lines.flushIfFull();
+    }
+  } catch (error) {
+    noteLoss(lacks, `the rest of ${name}`)(error);
   }
+  for (const what of lacks) lines.json({ lacks: what, database: name });
+  await lines.flushIfFull();
 }
 
 async function writeLeaf(lines: Lines, database: Database, document: DocumentRevision): Promise<void> {
@@ -155,7 +224,7 @@ async function writeLeaf(lines: Lines, database: Database, document: DocumentRev
   lines.wrapped('doc', renderDocument({ ...document, attachments: [] }));
   for (const { blob } of document.attachments) {
     let rest = Buffer.alloc(0);
-    for await (const bytes of database.readBlob(blob)) {
+    for await (const bytes of database.blobs.read(blob)) {
       rest = Buffer.concat([rest, bytes]);
       while (rest.length >= dataBytes) {
         lines.json({ data: rest.toString('base64', 0, dataBytes) });

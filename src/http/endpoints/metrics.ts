@@ -149,7 +149,7 @@ function ofDates({ services, shared }: Exchange): Family[] {
   return [
     ...date(
       'last_backup_timestamp_seconds',
-      'Moment of the last backup of all databases that this process sent.',
+      'Moment of the last whole backup of all databases that was taken at this process.',
       shared.counters.backupAtMs,
     ),
     ...date(

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
 import { openReplica } from '../../cluster/test-log.ts';
 import { openDatabase } from '../../database/database.ts';
+import { RecordHolds } from '../../database/storage/record-holds.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
@@ -86,6 +87,7 @@ describe('Content of a database whose writes come by a log', () => {
         keys: new DatabaseKeys(1),
         range: databaseRange(1),
         store,
+        holds: new RecordHolds(),
         digest: digest128,
         clock,
         random: systemRandom,
