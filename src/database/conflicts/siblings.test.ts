@@ -206,7 +206,10 @@ describe('siblings that may not be merged at once', () => {
     const databases = await openTestDatabases();
     let isBootstrapping = true;
     databases.holdMergesWhile(() => isBootstrapping);
-    const database = await databases.create('carts', { replication: leaderlessReplication('merge') });
+    const database = await databases.create('carts', {
+      incarnation: 'f00',
+      replication: leaderlessReplication('merge'),
+    });
     await database.insert(sides);
     await database.conflictsSettled();
     expect(conflictsOf(database, 'x')).toHaveLength(1);
