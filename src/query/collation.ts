@@ -7,6 +7,8 @@
  * canonical JSON.
  */
 
+import { compareCodeUnits } from './code-units.ts';
+
 /** Made when it is first needed: many nodes never sort, and would start later for it. */
 let inCollation = (a: string, b: string): number => {
   // English uses the root collation unchanged; other languages adapt it.
@@ -38,11 +40,6 @@ function compare(a: unknown, b: unknown, texts: CompareTexts): number {
   if (Array.isArray(a)) return compareArrays(a, b as readonly unknown[], texts);
   if (typeof a === 'object' && a !== null) return compareObjects(a, b as object, texts);
   return 0;
-}
-
-/** By code units: the order of ids and keys in the store. */
-export function compareCodeUnits(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }
 
 function rankOf(value: unknown): number {

@@ -2,8 +2,9 @@
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequest, type TercetError } from '../errors.ts';
+import { compareCodeUnits } from './code-units.ts';
 import { collatedSet } from './collated-set.ts';
-import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from './collation.ts';
+import { compareCollated, compareValues, type ValueOrder } from './collation.ts';
 
 /** Called only for fields that exist. */
 export type ValueMatcher = (value: unknown) => boolean;

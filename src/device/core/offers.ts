@@ -98,3 +98,7 @@ export function withoutUnsent(entry: Entry): Entry {
 export function unsentAgain(entry: Entry, revisions: readonly Revision[]): Entry {
   return withGraph(withLost(entry, revisions), readHistory(entry.history));
 }
+
+export function dismissed(entry: Entry, rev: string): Entry {
+  return { ...entry, refused: entry.refused?.filter((each) => each.rev !== rev) };
+}

@@ -1,14 +1,11 @@
-/** What a person can do with a version that stands aside: a node has refused it, or has lost it. */
+/** Brings back a version that stands aside: a node has refused it, or has lost it. */
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { adopt } from './arrivals.ts';
 import { edit } from './edits.ts';
 import type { Entry, Writing } from './entry.ts';
 import { merged } from './merges.ts';
-
-export function dismissed(entry: Entry, rev: string): Entry {
-  return { ...entry, refused: entry.refused?.filter((each) => each.rev !== rev) };
-}
+import { dismissed } from './offers.ts';
 
 export function retried(entry: Entry, rev: Revision, writing: Writing): Entry {
   const refused = entry.refused?.find((each) => each.rev === rev);

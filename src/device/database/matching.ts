@@ -4,7 +4,8 @@ import { refusal } from '../../client/client-errors.ts';
 import type { Query } from '../../client/shapes.ts';
 import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { compareCodeUnits, compareCollated } from '../../query/collation.ts';
+import { compareCodeUnits } from '../../query/code-units.ts';
+import { compareCollated } from '../../query/collation.ts';
 import { compileCondition, type Matcher } from '../../query/conditions.ts';
 import { asRefusal } from './input.ts';
 

@@ -3,7 +3,7 @@
 import { callTakes, listOptions, takeOnly } from '../../client/options.ts';
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/shapes.ts';
 import { pause } from '../../client/waiting.ts';
-import { compareCodeUnits } from '../../query/collation.ts';
+import { compareCodeUnits } from '../../query/code-units.ts';
 import { sidesIn } from '../core/entry.ts';
 import type { CompiledQuery, Key } from './matching.ts';
 import type { OpenDatabase } from './open-database.ts';

@@ -12,7 +12,8 @@
 
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { isJsonObject, isPlainValue, type JsonObject } from '../../document/json/json-values.ts';
-import { compareCodeUnits, compareCollated, compareValues, type ValueOrder } from '../collation.ts';
+import { compareCodeUnits } from '../code-units.ts';
+import { compareCollated, compareValues, type ValueOrder } from '../collation.ts';
 import { conditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
