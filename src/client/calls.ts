@@ -18,7 +18,7 @@ import type { Call, ClientOptions } from './shapes.ts';
 import type { TimeLeft } from './waiting.ts';
 import { errorOf, isInPage } from './wire.ts';
 
-export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers'> {
+export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers' | 'login'> {
   /** A value, or its JSON. */
   readonly body?: object | string | undefined;
   /** Default: POST with a body, GET without one. */
@@ -55,6 +55,8 @@ const firstRoundsMax = 3;
 export class Calls {
   readonly session: Session;
   readonly options: ClientOptions;
+  /** Hears the answer of the option `token` for each request that a node has answered. */
+  onToken: ((authorization: string | undefined) => void) | undefined;
   readonly #addresses: HttpRequests[];
   #wasAnswered = false;
   #knowsKeys: boolean | undefined;
@@ -120,7 +122,8 @@ export class Calls {
 
   /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. */
   async *items<Item>(asking: Asking, read: Reader<Item>): AsyncGenerator<Item> {
-    const { body, database, isLong, upload, write } = asking;
+    // All attempts go with one token. A node recognises a repeated write only from the same person.
+    const { body, database, isLong, login = {}, upload, write } = asking;
     const path = (database === undefined ? '' : databasePath(database)) + (asking.path ?? '');
     const content = typeof body === 'object' ? this.stringify(body) : body;
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
@@ -131,7 +134,7 @@ export class Calls {
     let patienceMs = write === 'once' ? Infinity : this.deadlineMs(asking) / 4 + uploadMs;
     const route: Route<HttpRequests> = {
       nodes: this.#addresses,
-      send: (address, signal) => this.#send(address, path, asking, { headers, content, signal }),
+      send: (address, signal) => this.#send(address, path, asking, { headers, content, login, signal }),
       patienceMs: (isAnswering) =>
         Math.min(patienceMs, isLong && isAnswering ? this.deadlineMs(asking) : left().deadlineMs),
       onFault: (error) => {
@@ -179,6 +182,7 @@ export class Calls {
     const content = asking.upload?.content ?? options.content;
     const response = await address.respond(method, path, { ...options, content, query, headers });
     this.#wasAnswered = true;
+    if (asking.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
     if (
       after &&

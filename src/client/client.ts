@@ -5,11 +5,10 @@
 
 import { type AccountLine, changePassword, deleteAccount, signUp } from './accounts.ts';
 import { type Asking, Calls } from './calls.ts';
-import { hasStatus, isPassing, RequestError } from './client-errors.ts';
+import { hasStatus, RequestError } from './client-errors.ts';
 import { creationBody } from './creation.ts';
 import { DatabaseClient, type Shared } from './database-client.ts';
 import { HttpRequests } from './http-requests.ts';
-import { News } from './news.ts';
 import { callTakes, takeOnly, withCredentials } from './options.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './shapes.ts';
 import { askBy, followShared } from './shared-feed.ts';
@@ -18,8 +17,8 @@ import { join, ownName, unless } from './sharing.ts';
 import type { SharedDatabase } from './sharing-shapes.ts';
 import type { SwitchOptions, SwitchPlan } from './switch-shapes.ts';
 import { followSwitch } from './switching.ts';
-import { amongTabs, LineName } from './tab-news.ts';
 import { Turns } from './turns.ts';
+import { Watches } from './watching.ts';
 import { basic, isInPage } from './wire.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
@@ -42,9 +41,6 @@ export type Database<Body extends object> = DatabaseClient<Body>;
 /** The URL of a node, which may have a name and password, or a node in this process. */
 export type Address = string | { readonly fetch: typeof fetch };
 
-/** A quiet connection for news is renewed, because its node may be cut off from the others. */
-const quietMsMax = 60_000;
-
 let clients = 0;
 
 /**
@@ -64,20 +60,16 @@ export function connect(to: Address | readonly Address[], given: ClientOptions =
     throw new TypeError('connect needs a URL, an open node, or a list of them.');
   const { credentials, headers, token } = options;
   const hasUrls = addresses.every((each) => typeof each === 'string');
-  const line =
-    isInPage && hasUrls
-      ? new LineName(fingerprint([addresses, credentials?.name, headers]), token !== undefined)
-      : undefined;
-  const settings = { ...options, onToken: line?.onToken };
+  const tabs = isInPage && hasUrls ? fingerprint([addresses, credentials?.name, headers]) : undefined;
   const requests = addresses.map((each) =>
     typeof each === 'string'
-      ? new HttpRequests(each, settings)
-      : new HttpRequests('http://localhost', { ...settings, fetch: each.fetch }),
+      ? new HttpRequests(each, options)
+      : new HttpRequests('http://localhost', { ...options, fetch: each.fetch }),
   );
   return new TercetClient(new Calls(requests, options), {
     // A component that connects in each render keeps its live queries. Functions cannot be compared.
     key: hasUrls && !options.fetch && !token ? fingerprint([addresses, options]) : `#${++clients}`,
-    line,
+    tabs,
   });
 }
 
@@ -103,27 +95,20 @@ export class TercetClient {
   readonly #shared: Shared;
 
   /** Use {@link connect}. */
-  constructor(calls: Calls, { key, line }: { readonly key: string; readonly line: LineName | undefined }) {
+  constructor(calls: Calls, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
     this.key = key;
     this.#calls = calls;
-    const news = new News({
-      open(body, signal, read) {
-        const query = { heartbeat: calls.heartbeatMs({}), timeout: quietMsMax };
-        return calls.items({ path: '/_news', query, body, signal, isLong: true }, read);
-      },
-      outlasts: isPassing,
-    });
     this.#shared = {
       key,
       calls,
-      news: line === undefined ? news : amongTabs(line, news),
+      watches: new Watches(calls, tabs),
       turns: new Turns(),
       together: new Together(calls),
     };
   }
 
   /**
-   * The positions that this client has seen, as at most 1 KB of text that fits a cookie.
+   * The positions that this client has seen, as at most 1 KB of text that fits a cookie. It names the databases of all its callers.
    * @example const later = connect(urls, { session: tercet.session });
    */
   get session(): string {
@@ -266,7 +251,7 @@ export class TercetClient {
    * @example for await (const lists of tercet.shared('list')) render(lists);
    */
   shared(template?: string, options: Call = {}): AsyncIterable<readonly SharedDatabase[]> {
-    return followShared(askBy(this.#calls), this.#shared.news, template, options);
+    return followShared(this.#calls, this.#shared.watches, template, options);
   }
 
   /**

@@ -5,7 +5,6 @@ import { ConflictError, failedRow, refusal, unlessMissing } from './client-error
 import { listConflicts } from './conflicts.ts';
 import { followChanges, followQuery } from './feeds.ts';
 import { allDocuments, findDocuments, type Target } from './lists.ts';
-import type { NewsOfFeeds } from './news.ts';
 import { callTakes, writeOptions } from './options.ts';
 import { attachmentPath, documentPath } from './paths.ts';
 import { QuorumError } from './quorum-error.ts';
@@ -45,13 +44,14 @@ import { runTransaction } from './transaction.ts';
 import { download, uploadOf } from './transfers.ts';
 import type { Turns } from './turns.ts';
 import { afterConflict, within } from './waiting.ts';
+import type { Watches } from './watching.ts';
 
 /** The parts that all databases of one client share. */
 export interface Shared {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
   readonly calls: Calls;
-  readonly news: NewsOfFeeds;
+  readonly watches: Watches;
   readonly turns: Turns;
   readonly together: Together;
 }
@@ -89,7 +89,7 @@ export class DatabaseClient<Body extends object> {
     const { deadlineMs, signal, ...query } = options;
     const path = `/${documentPath(id)}`;
     const { calls, database, together } = this.#target;
-    const { left, response, row } =
+    const { left, login, response, row } =
       this.#readsLinearizably && calls.mayShare ? await together.read<Doc<Body>>(database, id, options) : {};
     if (row?.doc && isLinearizable(response!)) return row.doc;
     const wishes = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
@@ -97,6 +97,7 @@ export class DatabaseClient<Body extends object> {
     const reading = this.#json<Doc<Body>>(
       {
         ...call,
+        login,
         path,
         query: { ...query, if_strategy },
         mayBeOld: query.consistency === 'eventual',
@@ -254,7 +255,7 @@ export class DatabaseClient<Body extends object> {
   ): AsyncIterable<readonly Doc<Matching<Body, Asked>>[]> {
     return followQuery(
       this.#target,
-      this.#target.news,
+      this.#target.watches,
       query as Query<object>,
       options,
     ) as AsyncIterable<never>;
@@ -268,7 +269,7 @@ export class DatabaseClient<Body extends object> {
   changes<const Asked = unknown>(
     options?: Checked<ChangesOptions, Body, Asked>,
   ): AsyncIterable<Change<Body>> {
-    return followChanges(this.#target, this.#target.news, (options ?? {}) as ChangesOptions);
+    return followChanges(this.#target, this.#target.watches, (options ?? {}) as ChangesOptions);
   }
 
   /**
@@ -447,11 +448,11 @@ export class DatabaseClient<Body extends object> {
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
     const isRow = isPlain(document) && (_rev === undefined || calls.session.isInLog(database));
     const share = await together.write(database, _id, isRow ? body : undefined, options);
-    const { left, mayHaveArrived, response, row } = share;
+    const { left, login, mayHaveArrived, response, row } = share;
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)
       throw new ConflictError(409, row.error, row.reason!, 'did_not_happen');
-    if (!row?.rev) return this.#write({ ...asking, body, mayHaveArrived }, left ?? options);
+    if (!row?.rev) return this.#write({ ...asking, body, login, mayHaveArrived }, left ?? options);
     if (calls.options.strict) requireQuorum(row, response!);
     return row as Written;
   }

@@ -5,11 +5,12 @@
 
 import { isOfNode, refusal, unlessMissing } from './client-errors.ts';
 import { findDocuments, isDesign, rowsOf, type Target } from './lists.ts';
-import type { NewsOfFeeds } from './news.ts';
 import { callTakes, feedOptions } from './options.ts';
 import { documentPath } from './paths.ts';
 import type { Call, Change, ChangesOptions, Doc, Query, Written } from './shapes.ts';
+import type { Login } from './tokens.ts';
 import { backOffMs, pause } from './waiting.ts';
+import type { Watch, Watches } from './watching.ts';
 
 const batchLengthMax = 262_144;
 const batchRowsMax = 500;
@@ -22,19 +23,20 @@ type Row<Body> = Change<Body> | { readonly id?: undefined; readonly last_seq: st
 
 export async function* followChanges<Body>(
   target: Target,
-  news: NewsOfFeeds,
+  watches: Watches,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
   callTakes(options, feedOptions);
   const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
   let left = options.limit ?? Infinity;
   if (!(left >= 0)) throw refusal('limit must be 0 or more.');
+  const watch = live && watches.watch(target.database, signal);
   try {
     const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
     const from = { ...options, since: checkpoint?.since ?? options.since };
     const limit = designs ? options.limit : undefined;
-    for await (const row of live
-      ? liveRows<Body>(target, news, from)
+    for await (const row of watch
+      ? liveRows<Body>(target, watch, from)
       : presentRows<Body>(target, from, { limit })) {
       if (row.id !== undefined && (designs || !isDesign(row.id))) {
         if (left-- === 0) return;
@@ -46,19 +48,21 @@ export async function* followChanges<Body>(
     }
   } catch (error) {
     if (!signal?.aborted) throw error;
+  } finally {
+    if (watch) watch.stop();
   }
 }
 
 export async function* followQuery<Body>(
   target: Target,
-  news: NewsOfFeeds,
+  watches: Watches,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Doc<Body>[]> {
   const { limit = Infinity, selector = {} } = query;
   const found = findDocuments(target, { ...query, limit: Math.min(limit, liveDocumentsMax + 1) }, call);
   // Keeps the connection open from one result to the next.
-  const stop = news.listen(target.database, call.signal, () => undefined);
+  const watch = watches.watch(target.database, call.signal);
   let shown: string | undefined;
   try {
     for (;;) {
@@ -79,7 +83,7 @@ export async function* followQuery<Body>(
       };
       if (revisions !== shown) yield documents;
       shown = revisions;
-      for await (const { id } of liveRows(target, news, {
+      for await (const { id } of liveRows(target, watch, {
         ...call,
         since,
         selector: touching,
@@ -90,7 +94,7 @@ export async function* followQuery<Body>(
   } catch (error) {
     if (!call.signal?.aborted) throw error;
   } finally {
-    stop();
+    watch.stop();
   }
 }
 
@@ -100,6 +104,7 @@ async function* presentRows<Body>(
   { deadlineMs, includeDocuments = true, live = false, selector, signal, since = '0' }: ChangesOptions,
   parameters: object,
   lengthMax = Infinity,
+  login?: Login,
 ): AsyncIterable<Row<Body>> {
   const query = {
     since,
@@ -116,6 +121,7 @@ async function* presentRows<Body>(
     body: selector && { selector },
     deadlineMs,
     signal,
+    login,
     mayBeOld: live,
   };
   let room = lengthMax;
@@ -129,43 +135,29 @@ async function* presentRows<Body>(
 
 async function* liveRows<Body>(
   target: Target,
-  news: NewsOfFeeds,
+  watch: Watch,
   options: ChangesOptions,
 ): AsyncIterable<Row<Body>> {
   const lookMs = 4 * target.calls.heartbeatMs(options);
   let { since } = options;
   let limit = batchRowsMax;
-  let hasNews = false;
-  let wake: (() => void) | undefined;
-  const stop = news.listen(target.database, options.signal, () => {
-    hasNews = true;
-    wake?.();
-  });
-  try {
-    for (;;) {
-      const waitMs = hasNews ? Math.min(secondLookMs, lookMs) : lookMs;
-      hasNews = false;
-      // A waiting request with `now` would skip changes when it is repeated.
-      const waiting = !news.isOffered && since !== 'now' && { feed: 'longpoll', timeout: lookMs };
-      const batch: Row<Body>[] = [];
-      await persistently(options, async () => {
-        const from = { ...options, since, live: true };
-        for await (const row of presentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax)) {
-          batch.push(row);
-          since = sequenceOf(row);
-        }
-      });
-      yield* batch;
-      const isOverfull = batch.at(-1)?.id !== undefined;
-      const isAtEnd = !isOverfull && batch.length <= limit;
-      limit = isOverfull ? Math.ceil(batch.length / 2) : Math.min(limit + 1, batchRowsMax);
-      if (!isAtEnd || hasNews || !news.isOffered) continue;
-      await pause(waitMs, options.signal, (end) => {
-        wake = end;
-      });
-    }
-  } finally {
-    stop();
+  for (let waitMs = lookMs; ; waitMs = watch.hasNews ? Math.min(secondLookMs, lookMs) : lookMs) {
+    // A waiting request with `now` would skip changes when it is repeated.
+    const waiting = !watch.isOffered() && since !== 'now' && { feed: 'longpoll', timeout: lookMs };
+    const batch: Row<Body>[] = [];
+    const read = async (login: Login) => {
+      const from = { ...options, since, live: true };
+      for await (const row of presentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
+        batch.push(row);
+        since = sequenceOf(row);
+      }
+    };
+    await persistently(options, () => watch.read(read));
+    yield* batch;
+    const isOverfull = batch.at(-1)?.id !== undefined;
+    const isAtEnd = !isOverfull && batch.length <= limit;
+    limit = isOverfull ? Math.ceil(batch.length / 2) : Math.min(limit + 1, batchRowsMax);
+    if (isAtEnd && watch.isOffered()) await watch.rest(waitMs);
   }
 }
 

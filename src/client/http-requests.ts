@@ -2,7 +2,7 @@
 
 import { writeJsonText } from '../document/json/json-text.ts';
 import { readStoredJson } from '../document/json/stored-json.ts';
-import { type TokenSource, withToken } from './tokens.ts';
+import { type Login, type TokenSource, withToken } from './tokens.ts';
 import { baseUrl, basic, errorOf, isInPage } from './wire.ts';
 
 export type Content = string | Blob | ReadableStream<Uint8Array> | undefined;
@@ -16,6 +16,8 @@ export interface RequestOptions {
   readonly content?: Content | (() => Content);
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal;
+  /** Counts only with the option `token`. */
+  readonly login?: Login | undefined;
 }
 
 interface Settings {
@@ -23,7 +25,6 @@ interface Settings {
   readonly credentials?: { readonly name: string; readonly password: string };
   readonly headers?: Readonly<Record<string, string>>;
   readonly token?: TokenSource;
-  readonly onToken?: ((authorization: string | undefined) => void) | undefined;
   readonly fetch?: typeof fetch;
 }
 
@@ -59,16 +60,15 @@ export class HttpRequests {
 
   /** The answer, whatever its status. */
   respond(method: string, path: string, options: RequestOptions): Promise<Response> {
-    const { onToken, token } = this.#settings;
+    const { token } = this.#settings;
     if (token === undefined || options.headers?.authorization !== undefined)
       return this.#request(method, path, options);
-    return withToken(token, (authorization) => {
-      onToken?.(authorization);
-      return this.#request(method, path, {
+    const sendWith = (authorization: string | undefined) =>
+      this.#request(method, path, {
         ...options,
         headers: { ...options.headers, ...(authorization && { authorization }) },
       });
-    });
+    return withToken(token, sendWith, options.login);
   }
 
   #request(method: string, path: string, options: RequestOptions): Promise<Response> {

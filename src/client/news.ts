@@ -17,9 +17,6 @@ interface Line {
   outlasts(error: unknown): boolean;
 }
 
-/** The part of {@link News} that feeds use. */
-export type NewsOfFeeds = Pick<News, 'isOffered' | 'listen'>;
-
 export class News {
   /** False with CouchDB. Each feed then waits on a connection of its own. */
   isOffered = true;

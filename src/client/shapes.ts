@@ -25,7 +25,7 @@ export interface ClientOptions {
    * With this option it is read as an `ExactNumber` and written back unchanged. Default false.
    */
   readonly exactNumbers?: boolean;
-  /** Replaces the global `fetch`. */
+  /** Replaces the global `fetch`. One request may serve several calls, so give a caller's identity by `token`, and not here. */
   readonly fetch?: typeof fetch;
   /**
    * Recommended. `get` throws in a database that does not exist, `all` and `changes` leave out design documents, and a

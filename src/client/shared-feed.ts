@@ -2,12 +2,11 @@
 
 import type { Calls } from './calls.ts';
 import { persistently } from './feeds.ts';
-import type { NewsOfFeeds } from './news.ts';
 import { callTakes } from './options.ts';
 import type { Call } from './shapes.ts';
 import type { Ask, SharedList } from './sharing.ts';
 import type { SharedDatabase } from './sharing-shapes.ts';
-import { pause } from './waiting.ts';
+import type { Watches } from './watching.ts';
 
 /** No news says that a list has become current. */
 const unconfirmedMs = 2_000;
@@ -25,36 +24,29 @@ export function askBy(calls: Calls): Ask {
 }
 
 export async function* followShared(
-  ask: Ask,
-  news: NewsOfFeeds,
+  calls: Calls,
+  watches: Watches,
   template: string | undefined,
   call: Call,
 ): AsyncIterable<readonly SharedDatabase[]> {
   callTakes(call);
-  const { signal } = call;
+  const { deadlineMs, signal } = call;
   let shown: string | undefined;
-  let hasNews = false;
-  let wake = () => {};
-  const stop = news.listen('_shared', signal, () => {
-    hasNews = true;
-    wake();
-  });
+  const watch = watches.watch('_shared', signal);
   try {
     for (;;) {
-      hasNews = false;
-      const list = await persistently(call, () => ask<SharedList>('GET', '/_shared', call));
+      const list = await persistently(call, () =>
+        watch.read((login) => calls.json<SharedList>({ path: '/_shared', deadlineMs, login, signal })),
+      );
       const databases = list.databases.filter((each) => (template ?? each.template) === each.template);
       const text = JSON.stringify(databases);
       if (text !== shown) yield databases;
       shown = text;
-      if (!hasNews)
-        await pause(list.current && news.isOffered ? Infinity : unconfirmedMs, signal, (end) => {
-          wake = end;
-        });
+      await watch.rest(list.current && watch.isOffered() ? Infinity : unconfirmedMs);
     }
   } catch (error) {
     if (!signal?.aborted) throw error;
   } finally {
-    stop();
+    watch.stop();
   }
 }

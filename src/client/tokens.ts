@@ -4,36 +4,51 @@ import { RequestError } from './client-errors.ts';
 import { within } from './waiting.ts';
 
 /**
- * Gives the present token of an identity provider, or nothing while nobody is signed in. It is called before each request, so it
- * should keep its token. `fresh` is true after a node has refused the kept one.
+ * Gives the present token of an identity provider, or nothing while nobody is signed in. It is called before each request, in
+ * the context of the caller, so it should keep its token. `fresh` is true after a node has refused the kept one.
  */
 export type TokenSource = (asking: {
   readonly fresh: boolean;
 }) => string | null | undefined | PromiseLike<string | null | undefined>;
 
+/** The `Authorization` of one request through all its attempts. It is undefined until the source gives one. */
+export interface Login {
+  authorization?: string | undefined;
+}
+
 const silenceMs = 15_000;
 
-/** Requests that are refused together share one renewal, because a provider may take each refresh token only once. */
-const renewals = new WeakMap<TokenSource, Promise<string | undefined>>();
+/**
+ * Requests that are refused with the same token share one renewal, because a provider may take each refresh token only once.
+ * Requests without a token share none, because nothing shows that they are of one person.
+ */
+const renewals = new WeakMap<TokenSource, Map<unknown, Promise<string | undefined>>>();
 
 /**
- * Calls `send` with the value for `Authorization`, or with undefined while nobody is signed in. After a 401 it asks for a fresh
+ * Calls `send` with the value for `Authorization`, or with nothing while nobody is signed in. After a 401 it asks for a fresh
  * token, and sends once more. @throws RequestError 503 `no_token` when the source throws or stays silent
  */
 export async function withToken(
   source: TokenSource,
   send: (authorization: string | undefined) => Promise<Response>,
+  login: Login = {},
 ): Promise<Response> {
-  const first = await ask(source, false);
+  const first = login.authorization ?? (await askToken(source, false));
+  login.authorization = first;
   const response = await send(first);
   if (response.status !== 401) return response;
-  const renewal = renewals.get(source) ?? ask(source, true).finally(() => renewals.delete(source));
-  renewals.set(source, renewal);
+  const running = renewals.get(source) ?? new Map<unknown, Promise<string | undefined>>();
+  const key = first ?? login;
+  const renewal = running.get(key) ?? askToken(source, true).finally(() => running.delete(key));
+  renewals.set(source, running.set(key, renewal));
   const fresh = await renewal;
-  return fresh && fresh !== first ? send(fresh) : response;
+  if (!fresh || fresh === first) return response;
+  login.authorization = fresh;
+  return send(fresh);
 }
 
-async function ask(source: TokenSource, fresh: boolean): Promise<string | undefined> {
+/** The value for `Authorization`. @throws RequestError 503 `no_token` */
+export async function askToken(source: TokenSource, fresh: boolean): Promise<string | undefined> {
   try {
     const token = await within(Promise.resolve(source({ fresh })), { deadlineMs: silenceMs });
     // `fetch` would quote a bad header in its error.
