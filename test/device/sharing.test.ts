@@ -354,7 +354,7 @@ describe('on one node', () => {
       onFault: (fault) => faults.push(fault),
     });
     const lists = follow();
-    await expect.poll(() => faults).toMatchObject([{ status: 401 }]);
+    await expect.poll(() => faults[0]).toMatchObject({ status: 401 });
     await expect.poll(() => device.database(name).sync.state).toBe('signed-out');
     await expect(device.join((await notes.invite()).code)).rejects.toMatchObject({ status: 401 });
     await expect(device.deleteAccount()).rejects.toMatchObject({ status: 401 });

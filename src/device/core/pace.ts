@@ -32,7 +32,12 @@ export interface Pace extends Readonly<Record<Work, Lane>> {
 
 export type PaceEvent =
   | { readonly kind: 'wish'; readonly work: Work }
-  | { readonly kind: 'ended'; readonly trouble?: Trouble | undefined; readonly hasProgressed?: boolean }
+  | {
+      readonly kind: 'ended';
+      readonly trouble?: Trouble | undefined;
+      readonly hasProgressed?: boolean;
+      readonly hasToken?: boolean;
+    }
   /** The pause is over, the network is back, or the person has signed in. */
   | { readonly kind: 'wake' };
 
@@ -53,8 +58,9 @@ export function pauseMsAfter(failures: number): number {
 
 export function stepPace(before: Pace, event: PaceEvent): PaceStep {
   const pace = recorded(before, event);
-  // Wrong credentials are not tried again by themselves: the node would lock the person out.
-  const mayPass = event.kind === 'ended' && event.trouble && event.trouble.state !== 'signed-out';
+  // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
+  const mayPass =
+    event.kind === 'ended' && event.trouble && (event.hasToken || event.trouble.state !== 'signed-out');
   const wakeAfterMs = mayPass ? pauseMsAfter(pace.failures - 1) : undefined;
   const start = nextWork(pace);
   if (start === undefined) return { pace, wakeAfterMs };

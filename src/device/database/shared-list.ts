@@ -170,8 +170,9 @@ export class FollowedList extends Listeners {
       } catch (error) {
         if (this.#signal.aborted) break;
         onFault(error);
-        // Wrong credentials are not tried again by themselves: the node would lock the person out.
-        outcome = isFinal(error) && !isOfNode(error) ? 'refused' : 'failed';
+        // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
+        const lacksToken = nodes.hasToken && hasStatus(error, 401);
+        outcome = isFinal(error) && !isOfNode(error) && !lacksToken ? 'refused' : 'failed';
       }
       this.#hasAsked = true;
       this.tell();

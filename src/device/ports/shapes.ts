@@ -70,7 +70,7 @@ export interface Device extends Watched {
    */
   signIn(name: string, password: string): Promise<void>;
   /**
-   * Signs in the person of the option `token`. It needs a node, so call it only while `user` is undefined or the sync is `signed-out`.
+   * Signs in the person of the option `token`. It needs a node, so call it only while `user` is undefined, or for another person.
    * @throws RequestError 401 without a good token; NoAnswerError
    */
   signIn(): Promise<void>;

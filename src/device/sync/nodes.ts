@@ -78,8 +78,8 @@ export class Nodes {
   readonly #options: DeviceOptions;
   readonly #device: string | undefined;
   #urls: string[] = [];
-  /** Only outside a browser, which keeps cookies to itself. */
-  #cookie: string | undefined;
+  /** `name=value` by name, because a proxy may set cookies too. Only outside a browser, which keeps cookies to itself. */
+  readonly #cookies = new Map<string, string>();
 
   /** @param device its name, if other tabs may have the same device open */
   constructor(addresses: Addresses, options: DeviceOptions, device?: string) {
@@ -150,7 +150,8 @@ export class Nodes {
       headers.set('authorization', basic(credentials.name, credentials.password));
     // A replica without an owner must not fill with the data of a session that is still open.
     const hasSession = init.credentials !== 'omit' && (this.user !== undefined || url.endsWith('/_session'));
-    if (hasSession && this.#cookie) headers.set('cookie', this.#cookie);
+    if (hasSession && this.#cookies.size > 0)
+      headers.set('cookie', [...this.#cookies.values(), headers.get('cookie') ?? []].flat().join('; '));
     new Headers(init.headers).forEach((value, name) => void headers.set(name, value));
     if (token) {
       const sendWith = (authorization?: string) => {
@@ -160,7 +161,9 @@ export class Nodes {
       return hasSession && !headers.has('authorization') ? withToken(token, sendWith) : sendWith();
     }
     const response = await send(url, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
-    this.#cookie = response.headers.get('set-cookie')?.split(';')[0] ?? this.#cookie;
+    // Older browsers lack the method.
+    for (const cookie of response.headers.getSetCookie?.() ?? [])
+      this.#cookies.set(cookie.split('=')[0]!, cookie.split(';')[0]!);
     return response;
   }
 
@@ -190,7 +193,8 @@ export class Nodes {
     let untried = nodes.length || noAddress('there is no address');
     const body = given instanceof Blob ? given : JSON.stringify(given);
     const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
-    const { authorization, user } = asking;
+    // The provider may have gone on to another person.
+    const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = asking;
     const query =
       user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
     let noToken: unknown;

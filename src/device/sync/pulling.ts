@@ -33,7 +33,7 @@ export async function pull(link: Link, pulling: Pulling, onAnswer: () => void): 
   const { position } = replica.pages.facts;
   const body = { user: replica.options.user, position, selector, ids, fine: true };
   // Another person's session would be denied before the node reads the body.
-  const user = nodes.hasToken || link.createIfNew ? body.user : undefined;
+  const user = link.createIfNew && body.user;
   try {
     const end = await nodes.ask(`${path}/_sync`, { body, signal, user }, (chunks) => {
       onAnswer();

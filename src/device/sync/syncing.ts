@@ -123,7 +123,12 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
     else if (/offline|syncing/.test(trouble.state)) receipts.doubt();
     pulling = { isResumed: true };
     if (work === 'pull') wishPush();
-    step({ kind: 'ended', trouble, hasProgressed: reached === 'progress' });
+    step({
+      kind: 'ended',
+      trouble,
+      hasProgressed: reached === 'progress',
+      hasToken: nodes.hasToken && nodes.user !== undefined,
+    });
   }
 
   const stop = replica.subscribe(() => {
