@@ -55,6 +55,11 @@ export class RestoreRequests {
     });
   }
 
+  /** Sends a request that changes nothing. @throws RunningNodeError when the node is gone, or of an older release */
+  async probe(): Promise<void> {
+    await this.#post([], inline([], 'revisions'));
+  }
+
   inHalves<Row, Result>(
     rows: readonly Row[],
     ways: Omit<Halving<Row, Result>, 'isOfRows'>,
@@ -66,7 +71,7 @@ export class RestoreRequests {
   async #isOfContent(error: unknown): Promise<boolean> {
     if (!(error instanceof RunningNodeError)) return false;
     if (error.status !== undefined) return error.status === 400 || error.status === 413;
-    await this.#post([], inline([], 'revisions'));
+    await this.probe();
     return true;
   }
 

@@ -10,6 +10,7 @@ import { type BackupLine, parseLine } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
 import { RestoreReport } from './restore-report.ts';
+import { RestoreRequests } from './restore-requests.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
 
@@ -68,6 +69,8 @@ export async function restore(argv: readonly string[]): Promise<number> {
     return await withBackupFile(operands[0] ?? '', async (path) => {
       const gaps = new BackupGaps();
       const names = await check(path, wish, gaps);
+      // A node of an older release has to refuse before any database is made and closed to its members.
+      await new RestoreRequests(node, '/_users').probe();
       const report = new RestoreReport(progress, names.length);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
       report.end();
