@@ -252,10 +252,12 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
   } catch (error) {
     const status = error instanceof RunningNodeError ? error.answer?.status : undefined;
     if (status === 400 && !name.startsWith('_')) {
-      // A cluster with fewer nodes than the original one may refuse the replica counts.
-      isNew = await create({ strategy });
+      // A cluster with fewer nodes than the original one may refuse the replica counts. Without the rule, the marks would be lost.
+      isNew = await create({ strategy, resolver: counts.resolver });
       if (isNew)
-        notes.push(`It has the usual settings of ${String(strategy)} databases: ${(error as Error).message}`);
+        notes.push(
+          `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases: ${(error as Error).message}`,
+        );
     } else throw error;
   }
   if (isNew && Number(counts.n) > Number(settings.replication?.n))

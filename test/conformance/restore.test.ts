@@ -184,12 +184,14 @@ test.each([
 );
 
 test.each(strategyNames)(
-  'a rule that came later refuses no document of a %s database, and guards other writes',
+  'rules that came later refuse no document of a %s database, and guard other writes',
   async (strategy) => {
-    const db = `orders-${strategy}`;
+    const template = `orders_${strategy.replace('-', '_')}`;
+    await source.setTemplate(template, { replication: { strategy } });
+    const db = await source.create('ben', template);
+    const copy = `copy-${strategy}`;
     const node = source.nodes[1]!;
     const ask = (line: string, body?: object) => source.must('root', line, body, node);
-    await ask(`PUT /${db}?strategy=${strategy}`);
     await ask(`POST /${db}/_bulk_docs`, {
       docs: Array.from({ length: 1_100 }, (_, n) => ({ _id: `o${n}`, n })),
     });
@@ -199,6 +201,7 @@ test.each(strategyNames)(
     for (const id of ['o2', 'o3'])
       await ask(`DELETE /${db}/${id}?rev=${(await ask(`GET /${db}/${id}`))._rev}`);
     await ask(`PUT /${db}/_design/rule`, { validate_doc_update: nothing });
+    await source.setTemplate(template, { replication: { strategy }, validate_doc_update: nothing });
     const restored = async (...words: readonly string[]) => {
       const told = await run(restore, node, '--database', db, ...words);
       expect(told).toEqual(succeeded);
@@ -210,8 +213,8 @@ test.each(strategyNames)(
     for (const n of [1, 2, 3]) expect(await ask(`GET /${db}/o${n}`)).toMatchObject({ n });
 
     await backUp();
-    expect(await restored('--as', `${db}-copy`)).toContain('1,101 restored');
-    for (const name of [db, `${db}-copy`]) {
+    expect(await restored('--as', copy)).toContain('1,101 restored');
+    for (const name of [db, copy]) {
       expect(await source.status('root', `PUT /${name}/later`, {}, node)).toBe(403);
       await ask(`DELETE /${name}`);
     }
@@ -282,8 +285,9 @@ test('a deletion that a leaderless database has forgotten is undone too', async 
   const [node] = source.nodes as [TercetNode];
   const ask = (line: string, body?: object) => source.must('root', line, body, node);
   await ask('PUT /memos?strategy=leaderless');
-  const { rev } = await ask('PUT /memos/old?w=3', { n: 1 });
+  const first = await ask('PUT /memos/old?w=3', { n: 1 });
   await backUp();
+  const { rev } = await ask('PUT /memos/old?w=3', { _rev: first.rev, n: 2 });
   const { rev: dead } = await ask(`DELETE /memos/old?w=3&rev=${rev}`);
   for (const each of source.nodes)
     await each.databases.get('memos').leaderless?.forgetTombstones(new Map([['old', [dead]]]));
@@ -293,24 +297,29 @@ test('a deletion that a leaderless database has forgotten is undone too', async 
   expect(await ask('GET /memos/old')).toMatchObject({ n: 1 });
 });
 
-test('a template that asks for more nodes than the cluster has comes back', async () => {
-  await source.setTemplate('wide', { replication: { strategy: 'leaderless', n: 3 } });
+test('a whole backup comes back into a cluster with fewer nodes, with its people and rules', async () => {
+  const replication = { strategy: 'leaderless', n: 3, resolver: 'merge' };
+  await source.setTemplate('wide', { replication, validate_doc_update: ownOnly });
+  const db = await source.create('anna', 'wide');
+  await source.must('anna', `PUT /${db}/tea?w=3`, { by: 'anna' });
   await backUp();
   const alone = await openSharingWorld([undefined]);
   onTestFinished(alone.close);
-  expect(await run(restore, alone.nodes[0]!, '--database', '_templates')).toEqual(succeeded);
-  await alone.must('root', 'GET /_templates/_design/wide');
+  expect(await run(restore, alone.nodes[0]!)).toEqual(succeeded);
+  const graph = `GET /${db}/tea?revisions=graph`;
+  const [{ rev, time }] = (await source.must('anna', graph)).revisions;
+  expect((await alone.must('anna', graph)).revisions).toMatchObject([{ rev, time }]);
+  expect(await alone.must('root', `GET /${db}/_replication`)).toMatchObject({ n: 1, resolver: 'merge' });
+  expect((await alone.as('anna', `PUT /${db}/rum`, { by: 'ben' })).json.reason).toBe('not yours');
 }, 60_000);
 
-test('a node of an older release ends the restore with the remedy', async () => {
+test('a node of an older release is left as it is, and the command names the remedy', async () => {
   await backUp();
-  const older = await proxyTo(
-    target.nodes[0]!,
-    { bytesMax: Number.POSITIVE_INFINITY, refusal: 'json' },
-    true,
-  );
-  expect(await run(restore, older, '--database', '_users')).toEqual({
+  const unlimited: ProxyLimit = { bytesMax: Number.POSITIVE_INFINITY, refusal: 'json' };
+  const older = await proxyTo(target.nodes[0]!, unlimited, true);
+  expect(await run(restore, older, '--database', '_users', '--as', 'accounts')).toEqual({
     code: 1,
     text: expect.stringContaining('Upgrade all nodes'),
   });
+  expect(await target.status('root', 'GET /accounts')).toBe(404);
 });
