@@ -4,6 +4,7 @@ import { OptionsError } from '../config.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import { nearest } from '../nearest-name.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
+import { userTemplate } from '../sharing/names.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';
 import { BackupGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
@@ -72,6 +73,7 @@ export async function restore(argv: readonly string[]): Promise<number> {
       // A node of an older release has to refuse before any database is made and closed to its members.
       await new RestoreRequests(node, '/_users').probe();
       const report = new RestoreReport(progress, names.length);
+      if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, node, wish);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
       report.end();
       for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
@@ -162,9 +164,21 @@ function inRounds(names: readonly string[]): readonly (readonly string[])[] {
   return [names.filter((name) => name !== '_users'), ['_users']];
 }
 
+/**
+ * The template of users' databases comes before them, because a node would merge conflicts that its function keeps open.
+ * The round of all templates meets it again, and reports it.
+ */
+function putBackUserTemplate(path: string, node: RunningNode, wish: Wish): Promise<void> {
+  return putBack(linesIn(path), [templatesDatabase], {
+    node,
+    report: { add: () => undefined },
+    wish: { ...wish, ids: new Set([`_design/${userTemplate}`]), revives: false },
+  });
+}
+
 interface Restoring {
   readonly node: RunningNode;
-  readonly report: RestoreReport;
+  readonly report: Pick<RestoreReport, 'add'>;
   readonly wish: Wish;
 }
 

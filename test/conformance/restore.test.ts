@@ -69,14 +69,17 @@ async function proxyTo(node: TercetNode, { bytesMax, refusal }: ProxyLimit, isOl
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-const shortened = (_: string, value: unknown) =>
-  typeof value === 'string' && value.length > 100 ? sha256(value) : value;
+function comparable(name: string, value: unknown): unknown {
+  // Two regions that make the same merge may differ in this hint for replicators.
+  if (name === 'revpos') return undefined;
+  return typeof value === 'string' && value.length > 100 ? sha256(value) : value;
+}
 
 /** Every leaf with its history, content, attachments, parents, marks, author and time. */
 async function leavesAt(world: SharingWorld, node: TercetNode, db: string, ids: readonly string[]) {
   const headers = { ...world.loginOf('root'), accept: 'application/json' };
   const read = async (path: string) =>
-    JSON.parse(await (await node.fetch(`/${db}/${path}`, { headers })).text(), shortened);
+    JSON.parse(await (await node.fetch(`/${db}/${path}`, { headers })).text(), comparable);
   const { owners = [node.name] } = await read('_replication');
   const holder = owners.includes(node.name) ? node : world.nodes.find(({ name }) => name === owners[0])!;
   const leavesOf = async (id: string) => {
@@ -311,6 +314,24 @@ test('a whole backup comes back into a cluster with fewer nodes, with its people
   expect((await alone.must('anna', graph)).revisions).toMatchObject([{ rev, time }]);
   expect(await alone.must('root', `GET /${db}/_replication`)).toMatchObject({ n: 1, resolver: 'merge' });
   expect((await alone.as('anna', `PUT /${db}/rum`, { by: 'ben' })).json.reason).toBe('not yours');
+}, 60_000);
+
+test('a whole restore merges no conflict that the template of private databases keeps open', async () => {
+  const open = () => openSharingWorld([undefined], { perUser: true });
+  const [from, to] = await Promise.all([open(), open()]);
+  onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
+  await from.setTemplate('userdb', { validate_doc_update: 'function () {}' });
+  const db = 'userdb-616e6e61';
+  await from.must('root', `PUT /${db}?strategy=multi-leader&resolver=merge`);
+  const docs = [
+    { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
+    { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
+    { _id: 'tea', _revisions: { start: 2, ids: ['c', 'a'] }, a: 0, b: 1 },
+  ];
+  await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
+  expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
+  expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
+  expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
 }, 60_000);
 
 test('a node of an older release is left as it is, and the command names the remedy', async () => {
