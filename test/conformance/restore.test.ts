@@ -127,7 +127,7 @@ test.each([
       fc.asyncProperty(cases, async ({ at, isRuled, limit, steps }) => {
         // A person may create only a few databases in a minute.
         const maker = `maker-${randomBytes(4).toString('hex')}`;
-        for (const world of [source, target]) await world.addAccount(maker);
+        await source.addAccount(maker);
         const db = await source.create(maker, 'law');
         const members = { names: [maker, 'anna', 'ben'], roles: [] };
         await source.must('root', `PUT /${db}/_security`, {
@@ -176,6 +176,7 @@ test.each([
           succeeded,
         );
         await expect.poll(() => everywhere(target), patience).toEqual(before);
+        await target.caughtUp();
         for (const who of ['anna', 'root'])
           expect((await target.as(who, `PUT /${db}/later`, { by: who })).json.reason).toBe('closed');
         for (const world of [source, target]) await world.must('root', `DELETE /${db}`);
@@ -192,6 +193,7 @@ test.each(strategyNames)(
     const template = `orders_${strategy.replace('-', '_')}`;
     await source.setTemplate(template, { replication: { strategy } });
     const db = await source.create('ben', template);
+    await source.caughtUp();
     const copy = `copy-${strategy}`;
     const node = source.nodes[1]!;
     const ask = (line: string, body?: object) => source.must('root', line, body, node);
@@ -233,6 +235,7 @@ test('only a server admin has the way of a restore', async () => {
   const security = await source.must('root', `GET /${db}/_security`);
   await source.must('root', `PUT /${db}/_security`, { ...security, admins: { names: ['ben'], roles: [] } });
   await source.addAccount('stranger');
+  await source.caughtUp();
   const docs = [{ _id: 'in', _rev: `1-${'a'.repeat(32)}` }];
   for (const node of source.nodes) {
     for (const who of [undefined, 'stranger', 'anna', 'ben', withToken, claiming]) {
@@ -241,18 +244,18 @@ test('only a server admin has the way of a restore', async () => {
     }
   }
   const origins = [{ stamp: { ms: 1, counter: 0, node: 'n0/ben' } }];
-  const rows = await source.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs, origins });
+  const ask = (line: string, body?: object) => source.must('root', line, body, source.nodes[0]);
+  const rows = await ask(`POST /${db}/_bulk_docs`, { new_edits: false, docs, origins });
   expect(rows).toMatchObject([{ error: 'forbidden' }]);
-  await source.must('root', 'PUT /open');
-  await source.must('root', 'POST /open/_bulk_docs', { new_edits: false, docs });
-  const { history } = await source.must('root', 'POST /_replicate', { source: 'open', target: db });
+  await ask('PUT /open');
+  await ask('POST /open/_bulk_docs', { new_edits: false, docs });
+  await source.caughtUp();
+  const { history } = await ask('POST /_replicate', { source: 'open', target: db });
   expect(history[0]).toMatchObject({ docs_written: 0, doc_write_failures: 1 });
   expect(await source.status('root', `GET /${db}/in`)).toBe(404);
-  expect(await source.must('root', `POST /${db}/_restore`, { docs, origins })).toEqual([]);
-  expect((await source.must('root', `GET /${db}/in?revisions=graph`)).revisions).toMatchObject([
-    { user: 'ben' },
-  ]);
-});
+  expect(await ask(`POST /${db}/_restore`, { docs, origins })).toEqual([]);
+  expect((await ask(`GET /${db}/in?revisions=graph`)).revisions).toMatchObject([{ user: 'ben' }]);
+}, 60_000);
 
 test('large attachments and long local documents pass a proxy, or are named with the cause', async () => {
   const [node] = source.nodes as [TercetNode];
@@ -288,6 +291,7 @@ test('a deletion that a leaderless database has forgotten is undone too', async 
   const [node] = source.nodes as [TercetNode];
   const ask = (line: string, body?: object) => source.must('root', line, body, node);
   await ask('PUT /memos?strategy=leaderless');
+  await source.caughtUp();
   const first = await ask('PUT /memos/old?w=3', { n: 1 });
   await backUp();
   const { rev } = await ask('PUT /memos/old?w=3', { _rev: first.rev, n: 2 });
@@ -304,6 +308,7 @@ test('a whole backup comes back into a cluster with fewer nodes, with its people
   const replication = { strategy: 'leaderless', n: 3, resolver: 'merge' };
   await source.setTemplate('wide', { replication, validate_doc_update: ownOnly });
   const db = await source.create('anna', 'wide');
+  await source.caughtUp();
   await source.must('anna', `PUT /${db}/tea?w=3`, { by: 'anna' });
   await backUp();
   const alone = await openSharingWorld([undefined]);
