@@ -104,7 +104,8 @@ export class PeerStream {
     else socket.on('close', () => this.#onSocketClosed());
     socket.on('end', () => socket.destroy());
     socket.on('drain', () => this.#flush());
-    socket.on('data', (chunk) => this.#read(chunk));
+    // The HTTP server hands a socket over paused.
+    socket.on('data', (chunk) => this.#read(chunk)).resume();
     if (head.length > 0) this.#read(head);
     this.#setBeat();
   }

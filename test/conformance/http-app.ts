@@ -65,7 +65,9 @@ export interface TestApp {
   readonly url: string;
   readonly port: number;
   readonly databases: Databases;
+  /** Tells of connections and requests. */
   readonly server: Server;
+  readonly isListening: () => boolean;
   /** Errors that clients saw as 500. */
   readonly defects: unknown[];
   /** What the log would say of pages. */
@@ -151,8 +153,9 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const { port } = await app.listen('127.0.0.1', 0);
   const url = `http://127.0.0.1:${port}`;
   return {
-    ...{ url, port, databases, defects, toldOfPages, warnings, server: app.server },
     spoil: (key) => store.spoil(key),
+    ...{ url, port, databases, defects, toldOfPages, warnings, server: app.server.parser },
+    isListening: () => app.server.listener.listening,
     syncCount: () => store.syncCount(),
     entryCount: () => entryCount(store),
     request: (method, path, body, headers) =>

@@ -279,7 +279,7 @@ test.each([
 test('nonsense behind several writes leaves each its answer', async () => {
   const write = (id: string) => `PUT /db/${id} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\n{}`;
   const answers = await app.raw(`${write('one')}${write('two')}NONSENSE\r\n\r\n`);
-  expect(answers.match(/HTTP\/1\.1 \d\d\d/g)).toEqual(['HTTP/1.1 201', 'HTTP/1.1 201', 'HTTP/1.1 405']);
+  expect(answers.match(/HTTP\/1\.1 \d\d\d/g)).toEqual(['HTTP/1.1 201', 'HTTP/1.1 201', 'HTTP/1.1 400']);
 });
 
 test('a deletion that does not wait for its broken body is not said to have had no effect', async () => {
@@ -300,11 +300,11 @@ test('a node that was stopped for longer than a request may take reads what came
   expect(answer.toString('latin1', 0, 12)).toBe('HTTP/1.1 200');
 });
 
-test('a client whose next byte arrives as its time ends is late all the same', async () => {
-  const socket = createConnection({ host: '127.0.0.1', port: app.port });
-  app.server.prependOnceListener('clientError', () => socket.write('x'));
+test('a client that sends its head byte by byte is late all the same', async () => {
+  const socket = createConnection({ host: '127.0.0.1', port: app.port, noDelay: true });
   socket.write('GET /db/doc HTTP/1.1\r\nX-Slow: ');
-  const [answer] = (await once(socket, 'data')) as [Buffer];
+  const trickle = setInterval(() => socket.write('x'), 5);
+  const [answer] = (await once(socket, 'data').finally(() => clearInterval(trickle))) as [Buffer];
   expect(answer.toString('latin1', 0, 12)).toBe('HTTP/1.1 408');
   socket.destroy();
 });

@@ -77,7 +77,7 @@ it('answers requests on kept connections, and closes these with a refusal or onc
   // A new connection could arrive just as the port closes.
   expect((await clients[1]!('PUT', '/ledger/a', '{}')).slice(0, 2)).toEqual([201, 'keep-alive']);
   mayGo.open();
-  await expect.poll(() => leaving.app.server.listening).toBe(false);
+  await expect.poll(() => leaving.app.isListening()).toBe(false);
   // Who was connected is still heard.
   expect((await clients[1]!('GET', '/ledger')).slice(0, 2)).toEqual([200, 'close']);
   await left;
@@ -89,7 +89,7 @@ it('keeps silent connections for as long as other clients still send', async () 
   vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
   try {
     const left = leaving.app.leave(handOver);
-    while (leaving.app.server.listening) await nextTurn();
+    while (leaving.app.isListening()) await nextTurn();
     for (const ask of clients) {
       await vi.advanceTimersByTimeAsync(100);
       expect((await ask('GET', '/')).slice(0, 2)).toEqual([200, 'close']);

@@ -28,7 +28,8 @@ async function openFeeds(port: number): Promise<Socket[]> {
 
 // skip: the probe reads the processor time of a thread from /proc.
 describe.skipIf(probeMissing)('Feeds whose clients all vanish at once', { timeout: 60_000 }, () => {
-  it.each(['destroy', 'resetAndDestroy'] as const)('are closed in slices: %s', async (way) => {
+  // Node closes a socket that was reset by itself, so the slices serve only clients that close in order.
+  it('are closed in slices', async () => {
     const probe = await openMainThreadProbe(harness);
     const node = await harness.startNode({ environment: probe.environment });
     await ask('PUT', `${node.url}/db`);
@@ -39,7 +40,7 @@ describe.skipIf(probeMissing)('Feeds whose clients all vanish at once', { timeou
     const held = await probe.longestHoldMs([node], async () => {
       // A node that sleeps meanwhile hears of all clients in one look.
       process.kill(node.pid, 'SIGSTOP');
-      await Promise.all(sockets.map((socket) => once(socket[way](), 'close')));
+      await Promise.all(sockets.map((socket) => once(socket.destroy(), 'close')));
       process.kill(node.pid, 'SIGCONT');
       await waitUntil('the node has closed the connections', () => openFiles() < before + 10);
     });

@@ -9,6 +9,7 @@ import {
   noDeadCode,
   parsesAtAll,
 } from './naming-rules.ts';
+import { documentedNode } from './node-rules.ts';
 import type { Rule } from './rule.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -16,6 +17,7 @@ export const rules: readonly Rule[] = [
   importDirection,
   noNodeModules,
   packagesStayHome,
+  documentedNode,
   purity,
   honestTests,
   strategiesByTrait,

@@ -198,7 +198,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'http/server': ['runtime', 'services', 'peers', 'http/memory', 'http/exchange'],
   http: [
-    'runtime',
     'services',
     'http/memory',
     'http/exchange',

@@ -376,7 +376,7 @@ export function isGzip(exchange: Exchange): boolean {
 function startReading(exchange: Exchange, { bytesMax, tooLong }: Bound): void {
   exchange.shared.bodies.mustBeWhole(exchange.request);
   if (Number(exchange.request.headers['content-length'] ?? 0) > bytesMax) throw tooLong();
-  if (exchange.expectsContinue && exchange.heldBody === undefined) exchange.response.writeContinue?.();
+  if (exchange.expectsContinue && exchange.heldBody === undefined) exchange.response.writeContinue();
 }
 
 function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buffer> {

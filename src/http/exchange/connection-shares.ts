@@ -10,18 +10,16 @@
  * arrived and has no answer yet. A tenant with more than half of a full node's connections gets a refusal on further ones.
  */
 
-import type { Socket } from 'node:net';
+import type { ServerResponse } from 'node:http';
 import { failure, type TercetError } from '../../errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { Outgoing } from '../memory/outgoing.ts';
-import type { OpenRequests } from './open-requests.ts';
+import type { ClientSocket } from '../memory/client-socket.ts';
 
 export interface ConnectionSharesContext {
   readonly connectionsMax: number;
-  readonly open: Pick<OpenRequests, 'on' | 'latestOn'>;
-  readonly feeds: Pick<ReadonlySet<Outgoing>, 'has'>;
+  readonly feeds: Pick<ReadonlySet<ServerResponse>, 'has'>;
   /** Has to close the connection at once. @param isSilent the client has not sent a request */
-  readonly shed: (socket: Socket, isSilent: boolean) => void;
+  readonly shed: (socket: ClientSocket, isSilent: boolean) => void;
 }
 
 /** The latest request of a connection. */
@@ -36,8 +34,8 @@ const ranks = { idle: 0, lasting: 1, busy: 2, kept: 3 } as const;
 export class ConnectionShares {
   readonly #context: ConnectionSharesContext;
   /** Oldest first. */
-  readonly #sockets = new Set<Socket>();
-  readonly #uses = new WeakMap<Socket, Use>();
+  readonly #sockets = new Set<ClientSocket>();
+  readonly #uses = new WeakMap<ClientSocket, Use>();
   /** Choosing looks at all connections, so the node makes room for several at once. */
   readonly #shedAtOnce: number;
   readonly #silentKept: number;
@@ -56,7 +54,7 @@ export class ConnectionShares {
     return this.#context.connectionsMax + 2 * this.#silentKept;
   }
 
-  add(socket: Socket): void {
+  add(socket: ClientSocket): void {
     if (this.#sockets.has(socket)) return;
     this.#sockets.add(socket);
     socket.once('close', () => this.remove(socket));
@@ -66,31 +64,31 @@ export class ConnectionShares {
     this.#makeRoom();
   }
 
-  remove(socket: Socket): void {
+  remove(socket: ClientSocket): void {
     this.#sockets.delete(socket);
   }
 
   /** Whether this request is the first of its connection, and its tenant has to leave the last connections to others. */
-  isOneTooMany(socket: Socket, tenant: Tenant): boolean {
+  isOneTooMany(socket: ClientSocket, tenant: Tenant): boolean {
     if (this.#greedy !== tenant || this.#uses.has(socket) || !this.#sockets.has(socket)) return false;
     if (this.#sockets.size <= this.#context.connectionsMax - this.#shedAtOnce) this.#greedy = undefined;
     return this.#greedy !== undefined;
   }
 
-  note(socket: Socket, use: Use): void {
+  note(socket: ClientSocket, use: Use): void {
     this.#uses.set(socket, use);
   }
 
-  tenantOf(socket: Socket): Tenant {
+  tenantOf(socket: ClientSocket): Tenant {
     return this.#uses.get(socket)?.tenant ?? `address:${socket.remoteAddress}`;
   }
 
   #makeRoom(): void {
-    const { connectionsMax, open, shed } = this.#context;
-    const silent: Socket[] = [];
-    const byTenant = new Map<Tenant, Socket[]>();
+    const { connectionsMax, shed } = this.#context;
+    const silent: ClientSocket[] = [];
+    const byTenant = new Map<Tenant, ClientSocket[]>();
     for (const socket of this.#sockets) {
-      if (!this.#uses.has(socket) && open.latestOn(socket) === undefined) silent.push(socket);
+      if (!this.#uses.has(socket) && socket.latest === undefined) silent.push(socket);
       else {
         const tenant = this.tenantOf(socket);
         const held = byTenant.get(tenant);
@@ -109,7 +107,7 @@ export class ConnectionShares {
   }
 
   /** The connections that may be closed. Each is taken from the tenant that holds most once those before it are gone. */
-  #inOrder(tenants: readonly (readonly Socket[])[]): Socket[] {
+  #inOrder(tenants: readonly (readonly ClientSocket[])[]): ClientSocket[] {
     const candidates = tenants.flatMap((held) =>
       held
         .map((socket, age) => ({ socket, age, rank: this.#rankOf(socket) }))
@@ -121,13 +119,12 @@ export class ConnectionShares {
     return candidates.sort((a, b) => b.held - a.held || a.rank - b.rank).map(({ socket }) => socket);
   }
 
-  #rankOf(socket: Socket): number {
+  #rankOf(socket: ClientSocket): number {
     const by = this.#uses.get(socket)?.by;
     if (by === 'peer') return ranks.kept;
     if (by === 'editor') return ranks.lasting;
-    const [current] = this.#context.open.on(socket);
-    if (current === undefined) return ranks.idle;
-    const { request, response } = current;
+    if (socket.open === undefined) return ranks.idle;
+    const { request, response } = socket.open;
     if (this.#context.feeds.has(response)) return ranks.lasting;
     const mayWrite = request.method !== 'GET' && request.method !== 'HEAD';
     return mayWrite && request.complete && !response.writableEnded ? ranks.kept : ranks.busy;

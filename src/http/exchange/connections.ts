@@ -15,10 +15,12 @@
  * not come back with a new one for each request.
  */
 
-import { type Socket, Server as SocketServer } from 'node:net';
+import type { IncomingMessage } from 'node:http';
+import type { Server as SocketServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ClientSocket } from '../memory/client-socket.ts';
 import { hasLongBody } from './body.ts';
-import type { OpenRequests } from './open-requests.ts';
+import { connectionOf } from './client-connection.ts';
 
 const lookMs = 50;
 /** A connection counts as silent after this many looks in a row found no request. */
@@ -37,18 +39,13 @@ interface Silence {
 }
 
 export class Connections {
-  readonly #open: Pick<OpenRequests, 'on' | 'latestOn'>;
-  readonly #sockets = new Map<Socket, Silence>();
+  readonly #sockets = new Map<ClientSocket, Silence>();
   #leaving: Leaving | undefined;
   /** Number of connections so far. */
   #seen = 0;
   /** When a client was last told that its connection closes. */
   #toldAtMs = 0;
   #isPortClosed = false;
-
-  constructor(open: Pick<OpenRequests, 'on' | 'latestOn'>) {
-    this.#open = open;
-  }
 
   get isLeaving(): boolean {
     return this.#leaving !== undefined;
@@ -59,16 +56,22 @@ export class Connections {
     if (this.#leaving !== undefined && beganAtMs > this.#leaving.atMs) await this.#leaving.handedOver;
   }
 
-  add(socket: Socket): void {
+  add(socket: ClientSocket): void {
     if (this.#sockets.has(socket)) return;
     this.#seen += 1;
     this.#sockets.set(socket, { bytesRead: 0, looks: 0 });
     socket.once('close', () => this.#sockets.delete(socket));
   }
 
-  /** Forgets a connection that has become a stream between nodes. */
-  release(socket: Socket): void {
+  /** Forgets a connection that does not carry HTTP any further. */
+  release(socket: ClientSocket): void {
     this.#sockets.delete(socket);
+  }
+
+  /** Closes connections at once. */
+  cut(which: 'idle' | 'all'): void {
+    for (const socket of this.#sockets.keys())
+      if (which === 'all' || socket.open === undefined) socket.destroy();
   }
 
   /** Begins to stop. Resolves with the result of `handOver`. */
@@ -82,18 +85,17 @@ export class Connections {
    * Whether the connection closes with the answer to this request. It does not while later requests on it wait for answers.
    * @param isTurnedAway whether the client has to ask another node anyway
    */
-  closesAfter(request: { readonly socket: Socket }, isTurnedAway: boolean): boolean {
+  closesAfter(request: IncomingMessage, isTurnedAway: boolean): boolean {
     if (!(isTurnedAway ? this.isLeaving : this.#isPortClosed)) return false;
     this.#toldAtMs = performance.now();
-    return this.#open.latestOn(request.socket)?.request === request;
+    return !connectionOf(request).hasSentAhead;
   }
 
   /** Accepts no more connections. Resolves once all clients are gone, or with the number that is left after `timeMsMax`. */
   async finish(server: SocketServer, timeMsMax: number): Promise<number> {
     const deadline = performance.now() + timeMsMax;
     await this.#allSeen(deadline);
-    // `close` of an HTTP server would also cut idle connections, perhaps while a request arrives.
-    if (server.listening) SocketServer.prototype.close.call(server);
+    if (server.listening) server.close();
     this.#isPortClosed = true;
     const closedAtMs = performance.now();
     while (this.#sockets.size > 0 && performance.now() < deadline) {
@@ -123,7 +125,7 @@ export class Connections {
 
   async #longWritesEnd(timeMsMax: number): Promise<void> {
     const long = [...this.#sockets.keys()]
-      .flatMap((socket) => this.#open.on(socket).slice(0, 1))
+      .flatMap((socket) => socket.open ?? [])
       .filter(({ request }) => hasLongBody(request));
     if (long.length === 0) return;
     const ended = long.map(({ response }) => new Promise((resolve) => response.once('close', resolve)));
@@ -135,8 +137,8 @@ export class Connections {
     clearTimeout(timer);
   }
 
-  #silentLooks(socket: Socket, silence: Silence): number {
-    const isSilent = socket.bytesRead === silence.bytesRead && this.#open.on(socket).length === 0;
+  #silentLooks(socket: ClientSocket, silence: Silence): number {
+    const isSilent = socket.bytesRead === silence.bytesRead && socket.open === undefined;
     silence.looks = isSilent ? silence.looks + 1 : 0;
     silence.bytesRead = socket.bytesRead;
     return silence.looks;

@@ -1,8 +1,7 @@
 /** One request and its answer, with all data that handlers need. */
 
 import { isUtf8 } from 'node:buffer';
-import type { IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/joined-reads.ts';
@@ -16,8 +15,8 @@ import { parseQuery, type Query } from '../input/query.ts';
 import type { AnswerMemory } from '../memory/answer-memory.ts';
 import type { BodyMemory } from '../memory/body-memory.ts';
 import type { Compressors } from '../memory/compressors.ts';
-import type { Outgoing } from '../memory/outgoing.ts';
 import type { LargeContents } from './arriving-documents.ts';
+import { connectionOf, type Released } from './client-connection.ts';
 import type { ConnectionShares } from './connection-shares.ts';
 import type { Connections } from './connections.ts';
 import type { Counters } from './counters.ts';
@@ -38,11 +37,11 @@ export interface Shared {
   readonly answers: AnswerMemory;
   readonly compressors: Compressors;
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
-  readonly feeds: Map<Outgoing, () => void>;
+  readonly feeds: Map<ServerResponse, () => void>;
   readonly connections: Connections;
   readonly shares: ConnectionShares;
   /** Answers that are cut when the client closes its half of the connection. */
-  readonly endWithClient: WeakSet<Outgoing>;
+  readonly endWithClient: WeakSet<ServerResponse>;
   /** Log lines about browser pages that were written already, so that each appears once. */
   readonly toldOfPages: Set<string>;
   /** Present together with `services.cluster`. */
@@ -136,10 +135,8 @@ const overriddenMethods: ReadonlyMap<string, string> = new Map([
 export interface ExchangeWays {
   /** The client waits for `100 Continue` before it sends its body. */
   readonly expectsContinue: boolean;
-  /** Present when the whole body came with the head. */
-  readonly body?: Buffer | undefined;
   /** Present when the client wants a WebSocket. Gives the connection to the caller, who then has to answer. */
-  readonly takeOver?: (() => { readonly socket: Socket; readonly head: Buffer }) | undefined;
+  readonly takeOver?: (() => Released) | undefined;
 }
 
 /** Notes the steps of a traced write that go over HTTP; see request/tracing.ts. */
@@ -155,7 +152,7 @@ export class Exchange {
   readonly shared: Shared;
   readonly services: Services;
   readonly request: IncomingMessage;
-  readonly response: Outgoing;
+  readonly response: ServerResponse;
   readonly method: string;
   readonly segments: readonly string[];
   readonly query: Query;
@@ -169,6 +166,8 @@ export class Exchange {
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
   renewedCookie: string | undefined;
+  /** Whether the answer is the last one on its connection. */
+  closesConnection: boolean;
   /** Set before a handler runs, from the result of settling the request. */
   terms: Terms = noTerms;
   /** The replica that the database had when the request was settled. */
@@ -187,8 +186,8 @@ export class Exchange {
   constructor(
     shared: Shared,
     request: IncomingMessage,
-    response: Outgoing,
-    { body, expectsContinue, takeOver }: ExchangeWays,
+    response: ServerResponse,
+    { expectsContinue, takeOver }: ExchangeWays,
   ) {
     const target = parseTarget(request.url ?? '/');
     this.shared = shared;
@@ -201,7 +200,8 @@ export class Exchange {
     this.query = parseQuery(target.query);
     this.expectsContinue = expectsContinue;
     this.takeOver = takeOver;
-    this.heldBody = body;
+    // An editor that is turned away may have sent frames already.
+    this.closesConnection = takeOver !== undefined;
   }
 
   /** Whose work this request is, where work is shared fairly: the user's, or without a name the address's. */
@@ -238,7 +238,7 @@ export class Exchange {
    */
   endWithClient(): void {
     this.shared.endWithClient.add(this.response);
-    if (this.request.socket.readableEnded) this.response.destroy();
+    if (connectionOf(this.request).isHalfClosed) this.response.destroy();
   }
 
   /** A header that may occur once. */

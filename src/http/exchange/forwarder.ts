@@ -310,7 +310,7 @@ function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
     outgoing.destroy(clientGone);
     return;
   }
-  if (expectsContinue) response.writeContinue?.();
+  if (expectsContinue) response.writeContinue();
   request.pipe(outgoing);
 }
 

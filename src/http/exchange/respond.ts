@@ -48,7 +48,8 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
     all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
   if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(request));
-  if (exchange.shared.connections.closesAfter(request, told === 503)) response.shouldKeepAlive = false;
+  if (exchange.shared.connections.closesAfter(request, told === 503) || exchange.closesConnection)
+    all = [...all, 'Connection', 'close'];
   response.writeHead(told, all as string[]);
 }
 
@@ -148,11 +149,11 @@ export class HintedError extends TercetError {
 }
 
 export function sendError(exchange: Exchange, error: TercetError, headers: Headers = noHeaders): void {
-  const { request, response } = exchange;
+  const { request } = exchange;
   const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
   if (hasBody(request) && !request.complete) {
     // A client that was not told to continue will not send its body, so the start of its next request could not be found.
-    if (exchange.expectsContinue) response.shouldKeepAlive = false;
+    if (exchange.expectsContinue) exchange.closesConnection = true;
   }
   if (error.limit !== undefined) countRefusal(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;

@@ -84,7 +84,7 @@ export class StreamedAnswer {
   open(): void {
     const { request, response, shared } = this.#exchange;
     // A node that stops ends its feeds at once.
-    if (shared.connections.closesAfter(request, true)) response.shouldKeepAlive = false;
+    if (shared.connections.closesAfter(request, true)) this.#exchange.closesConnection = true;
     this.#begin();
     response.flushHeaders();
   }

@@ -7,24 +7,23 @@
  * takes nothing for `answerTimeMsMax` is cut off in any case.
  */
 
-import type { Socket } from 'node:net';
+import type { ServerResponse } from 'node:http';
+import type { Writable } from 'node:stream';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { AnswerTurns } from './answer-turns.ts';
-import type { ByteSink, Outgoing } from './outgoing.ts';
+import type { ClientSocket } from './client-socket.ts';
 
 /** Bytes that a connection gets at once, few enough for a slow client to take them in time. */
 const pieceBytes = 262_144;
 const watchIntervalMs = 1_000;
-/** Approximate bytes that Node keeps of a request that waits for its turn. */
-const requestBytes = 4_096;
 
 type Limit = 'answerMemoryBytesMax' | 'answerTimeMsMax';
-type Holder = Outgoing | Socket | symbol;
+type Holder = ServerResponse | ClientSocket | symbol;
 
 export interface AnswerMemorySettings {
   readonly bytesMax: number;
   readonly timeMsMax: number;
-  readonly tenantOf: (socket: Socket) => Tenant;
+  readonly tenantOf: (socket: ClientSocket) => Tenant;
   /** Called for each client that is cut off. */
   readonly onRefusal: (limit: Limit) => void;
   /** Called at most about once a second with the number of clients that were cut off since the last call, and one example. */
@@ -38,12 +37,12 @@ export interface CutClients {
 
 /** An answer, and the stream that takes its bytes: the answer itself, or a compressor in front of it. */
 interface Target {
-  readonly response: Outgoing;
-  readonly target: ByteSink;
+  readonly response: ServerResponse;
+  readonly target: Writable;
 }
 
 interface Waiting {
-  readonly socket: Socket;
+  readonly socket: ClientSocket;
   readonly bytes: number;
   readonly sinceMs: number;
 }
@@ -61,7 +60,7 @@ export class AnswerMemory {
   readonly #shares = new Map<Tenant, Share>();
   readonly #shareOf = new Map<Holder, Share>();
   /** All holders that have ever waited: each has a listener for its end. */
-  readonly #known = new WeakSet<Outgoing | Socket>();
+  readonly #known = new WeakSet<ServerResponse | ClientSocket>();
   readonly #timer: NodeJS.Timeout;
   readonly #turns: AnswerTurns;
   #bytes = 0;
@@ -80,7 +79,7 @@ export class AnswerMemory {
   }
 
   /** To be called right before an answer reads large data. See {@link AnswerTurns.next}. */
-  turn(response: Outgoing, bytes = 0): Promise<void> | undefined {
+  turn(response: ServerResponse, bytes = 0): Promise<void> | undefined {
     return this.#turns.next(response, bytes);
   }
 
@@ -146,31 +145,26 @@ export class AnswerMemory {
     }
   }
 
-  #holdUntil(moment: Promise<void>, response: Outgoing, bytes: number): Promise<void> {
+  #holdUntil(moment: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
     this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
     return moment;
   }
 
   /** Counts bytes that went out without waiting: the end of an answer, or a heartbeat. */
-  watch(response: Outgoing, bytes = response.writableLength): void {
+  watch(response: ServerResponse, bytes = response.writableLength): void {
     if (bytes === 0 || response.destroyed || this.#shareOf.has(response)) return;
     this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
     if (!response.writableEnded) response.once('drain', () => this.#release(response));
   }
 
   /** Counts the memory of requests that a client sent ahead and that wait for an earlier answer. */
-  holdRequests(socket: Socket, requests: number): void {
-    if (requests === 0) this.#release(socket);
-    else
-      this.#wait(socket, {
-        socket,
-        bytes: requests * requestBytes + socket.readableLength,
-        sinceMs: Number.POSITIVE_INFINITY,
-      });
+  holdUnread(socket: ClientSocket, bytes: number): void {
+    if (bytes === 0) this.#release(socket);
+    else this.#wait(socket, { socket, bytes, sinceMs: Number.POSITIVE_INFINITY });
   }
 
   /** Counts memory that an open answer needs however well its client reads. The returned function ends that. */
-  keep(socket: Socket, bytes: number): () => void {
+  keep(socket: ClientSocket, bytes: number): () => void {
     const holder = Symbol();
     this.#wait(holder, { socket, bytes, sinceMs: Number.POSITIVE_INFINITY });
     return () => this.#release(holder);
@@ -220,7 +214,7 @@ export class AnswerMemory {
     this.#tell();
   }
 
-  #cutOff(holder: Holder, socket: Socket, limit: Limit): void {
+  #cutOff(holder: Holder, socket: ClientSocket, limit: Limit): void {
     this.#release(holder);
     this.#settings.onRefusal(limit);
     this.#cut = { connections: (this.#cut?.connections ?? 0) + 1, client: socket.remoteAddress ?? '' };
@@ -245,7 +239,7 @@ function* inParts(pieces: readonly Uint8Array[]): Generator<Uint8Array> {
 }
 
 /** Resolves when the target takes more, or when the client is gone. */
-function drained(target: ByteSink, response: Outgoing): Promise<void> {
+function drained(target: Writable, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const settled = (): void => {
       target.off('drain', settled);

@@ -9,9 +9,9 @@
  * have their turns in rotation, so a thousand answers of one user do not stand before one answer of another.
  */
 
-import type { Socket } from 'node:net';
+import type { ServerResponse } from 'node:http';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { Outgoing } from './outgoing.ts';
+import type { ClientSocket } from './client-socket.ts';
 
 /** Most bytes that answers read and send before the event loop looks for new requests. One more piece may exceed this. */
 const turnBytesMax = 2_097_152;
@@ -22,9 +22,9 @@ export class AnswerTurns {
   #isLookDue = false;
   /** Tenants in the order of their turns, and the answers of each, oldest first. */
   readonly #waiting = new Map<Tenant, Set<() => void>>();
-  readonly #tenantOf: (socket: Socket) => Tenant;
+  readonly #tenantOf: (socket: ClientSocket) => Tenant;
 
-  constructor(tenantOf: (socket: Socket) => Tenant) {
+  constructor(tenantOf: (socket: ClientSocket) => Tenant) {
     this.#tenantOf = tenantOf;
   }
 
@@ -39,7 +39,7 @@ export class AnswerTurns {
    * bytes are counted. Otherwise resolves when the answer may go on, or when its client has gone.
    * @param bytes that the answer is going to read, if known
    */
-  next(response: Outgoing, bytes = 0): Promise<void> | undefined {
+  next(response: ServerResponse, bytes = 0): Promise<void> | undefined {
     if (this.#bytes < turnBytesMax || response.destroyed) {
       if (bytes > 0) this.took(bytes);
       return undefined;

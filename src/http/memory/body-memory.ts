@@ -13,7 +13,7 @@ import { failure, type TercetError } from '../../errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 
 /** Smaller bodies are not counted: most requests are so small, and the buffers of their sockets hold as much anyway. */
-export const smallBytesMax = 16_384;
+const smallBytesMax = 16_384;
 const retryAfterSeconds = 1;
 const tenantPart = 0.75;
 

@@ -15,8 +15,8 @@
  * they are trusted. Clients that are no browsers send no `Origin`, and these rules do not affect them.
  */
 
-import { TLSSocket } from 'node:tls';
 import { failure } from '../../errors.ts';
+import { connectionOf } from '../exchange/client-connection.ts';
 import { allowanceOf } from '../exchange/cors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 
@@ -77,8 +77,9 @@ export function tellOfLostCookie(exchange: Exchange): void {
 }
 
 /** Whether the client speaks TLS, to this node or to a proxy. */
-export function isBehindTls({ request: { headers, socket } }: Exchange): boolean {
-  if (socket instanceof TLSSocket) return true;
+export function isBehindTls({ request }: Exchange): boolean {
+  if (connectionOf(request).encrypted) return true;
+  const { headers } = request;
   const proto =
     headers['x-forwarded-proto'] ?? /(?:^|[;,\s])proto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1];
   return /^https\b/i.test(String(proto ?? ''));

@@ -23,8 +23,8 @@ export function keepRights(exchange: Exchange, addressed: string | undefined): v
   const grant: Grant = { principal, database, security: grants.securityOf(database), holder };
   exchange.grant = grant;
   grants.keep(grant, database === undefined ? [] : [database]);
-  // The connection of an editor outlasts its exchange.
-  (exchange.takeOver === undefined ? response : request.socket).on('close', releaseOf(grants, grant));
+  // The answer to an editor closes with the editor's connection.
+  response.on('close', releaseOf(grants, grant));
   if (!holder.isArriving) return;
   const { changes } = grants;
   // Rule 2. This listener runs before that of the body's reader.

@@ -98,11 +98,11 @@ export function dispatch(routes: Routes, exchange: Exchange): Outcome {
 function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcome {
   admitPrincipal(exchange, principal);
   requireDeviceUser(exchange, exchange.query.get('device_user'));
-  const { request, response, segments, shared, tenant } = exchange;
+  const { request, segments, shared, tenant } = exchange;
   const isUrgent =
     principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
   if (!isUrgent && shared.shares.isOneTooMany(request.socket, tenant)) {
-    response.shouldKeepAlive = false;
+    exchange.closesConnection = true;
     throw tooManyConnections();
   }
   const client = exchange.takeOver === undefined ? 'client' : 'editor';

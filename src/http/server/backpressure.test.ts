@@ -1,4 +1,4 @@
-/** A server stops reading a connection whose requests it does not take, however that connection has come to `node:http`. */
+/** A server stops reading a connection whose requests it does not take, with and without TLS. */
 
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -6,15 +6,15 @@ import { createServer, type IncomingMessage, type RequestListener } from 'node:h
 import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAuthority } from '../../../test/certificates.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
-import { OpenRequests } from '../exchange/open-requests.ts';
-import { PlainConnections } from './plain-connections.ts';
-import { TlsServer } from './tls-server.ts';
+import { ClientConnection, connectionOf, type Pacing } from '../exchange/client-connection.ts';
+import { createListener } from './listener.ts';
 
 const floodBytes = 4_000_000;
 /** A few reads of a socket. */
@@ -37,50 +37,57 @@ const tls: TlsServices = {
 
 describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
   async function connected(answer?: RequestListener) {
-    const server = protocol === 'HTTP' ? createServer() : new TlsServer({ headersTimeout: 60_000 }, tls);
-    const open = new OpenRequests(() => undefined);
-    new PlainConnections(server, 1_000, { isHeld: open.isHeld, tenantOf: () => 'user:anna' });
-    server.on('request', (request, response) =>
-      open.add({ request, response }, () => answer?.(request, response)),
-    );
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    const address = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+    const server = createServer();
+    const pacing: Pacing = {
+      tenantOf: () => 'user:anna',
+      onHeld: () => undefined,
+      onUnparsed: (socket) => socket.destroy(),
+      onHalfClosed: () => undefined,
+    };
+    const listener = createListener({
+      tls: protocol === 'HTTP' ? undefined : tls,
+      timeoutMs: 60_000,
+      onArriving: () => undefined,
+      onReady: (socket) => {
+        onTestFinished(() => void socket.destroy());
+        server.emit('connection', new ClientConnection(socket, pacing));
+      },
+    });
+    server.on('request', (request, response) => {
+      expect(connectionOf(request).hear({ request, response })).toBe(true);
+      answer?.(request, response);
+    });
+    await once(listener.listen(0, '127.0.0.1'), 'listening');
+    const address = { host: '127.0.0.1', port: (listener.address() as AddressInfo).port };
     const client =
       protocol === 'HTTPS' ? connectTls({ ...address, ca: readFileSync(authority.ca) }) : connect(address);
     onTestFinished(async () => {
       client.destroy();
-      server.closeAllConnections();
-      await once(server.close(), 'close');
+      await once(listener.close(), 'close');
     });
-    return { client, open, server };
+    return { client, server };
   }
 
-  /** Sends each piece when the one before it has become a request, and gives the last of these. Nothing is answered. */
-  async function sent(pieces: readonly string[]): Promise<IncomingMessage> {
+  /** Gives the first request of a flood, which gets no answer. */
+  async function sent(flood: string): Promise<IncomingMessage> {
     const { client, server } = await connected();
-    let request!: IncomingMessage;
-    for (const piece of pieces) {
-      client.write(piece);
-      [request] = await once(server, 'request');
-    }
+    client.write(flood);
+    const [request] = await once(server, 'request');
     // A server that goes on reading takes at least 16 KB in each turn.
     for (let turn = 0; turn < 200; turn += 1) await nextTurn();
     return request;
   }
 
-  it('a thousand requests in one read become a few at a time, and each has a turn of its own', async () => {
-    const waiting: number[] = [];
-    const turns = new Set<number>();
+  it('each of a thousand requests in one read has a turn of its own', async () => {
+    const turns: number[] = [];
     let turn = 0;
-    const { client, open } = await connected(({ socket }, response) => {
-      waiting.push(open.on(socket).length);
-      turns.add(turn);
+    const { client } = await connected((_request, response) => {
+      turns.push(turn);
       response.end();
     });
     client.resume().write(small.repeat(1_000));
-    for (; waiting.length < 1_000; turn += 1) await nextTurn();
-    expect(Math.max(...waiting)).toBeLessThan(50);
-    expect(turns.size).toBeGreaterThan(900);
+    for (; turns.length < 1_000; turn += 1) await nextTurn();
+    expect(new Set(turns).size).toBeGreaterThan(900);
   });
 
   it('bodies that arrive together and keep the main thread busy leave turns to others', async () => {
@@ -104,48 +111,60 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     expect(new Set(turns).size).toBeGreaterThan(3);
   });
 
-  it('requests that a client sends ahead are all answered in order, whatever their sizes', async () => {
+  it('requests that a client sends ahead arrive whole and in order, wherever the network cuts them', async () => {
+    const bodies: string[] = [];
     const { client } = await connected(async (request, response) => {
-      const { length } = Buffer.concat(await request.toArray());
-      await nextTurn();
-      response.end(`<${length}>`);
+      bodies.push(await text(request));
+      response.end();
     });
-    let received = '';
-    client.on('data', (piece) => {
-      received += piece;
+    client.setNoDelay().resume();
+    const part = fc.constantFrom('\r', '\n', '\r\n', '\r\n\r\n', '0\r\n\r\n', 'x', small, 'y'.repeat(17_000));
+    const anyRequest = fc.record({
+      parts: fc.array(part, { maxLength: 5 }),
+      isChunked: fc.boolean(),
+      header: fc.constantFrom('', 'Connection: Upgrade\r\nUpgrade: h2c\r\n'),
+      after: fc.constantFrom('', '', '\r\n'),
+      /** Counted from the end of the head, and from the end of the request. */
+      cuts: fc.tuple(fc.integer({ min: -5, max: 2 }), fc.integer({ min: -5, max: 0 })),
     });
-    const answers = () => [...received.matchAll(/<(\d+)>/g)].map(([, length]) => Number(length));
-    const sizes = fc.array(fc.constantFrom(0, 0, 2, 2, 17_000, 70_000), { maxLength: 60, size: 'max' });
-    const property = fc.asyncProperty(sizes, async (others) => {
-      // The first body is too long for a plain request, so Node has the connection.
-      const all = [1_001, ...others];
-      received = '';
-      client.write(all.map(upload).join(''));
-      while (answers().length < all.length) await once(client, 'data');
-      expect(answers()).toEqual(all);
+    const property = fc.asyncProperty(fc.array(anyRequest, { maxLength: 8 }), async (requests) => {
+      bodies.length = 0;
+      let rest = '';
+      for (const { after, cuts, header, isChunked, parts } of requests) {
+        const chunks = parts.map((each) => `${each.length.toString(16)}\r\n${each}\r\n`);
+        const body = isChunked ? `${chunks.join('')}0\r\n\r\n` : parts.join('');
+        const length = isChunked ? 'Transfer-Encoding: chunked' : `Content-Length: ${body.length}`;
+        const all = `${rest}PUT / HTTP/1.1\r\nHost: h\r\n${header}${length}\r\n\r\n${body}${after}`;
+        const second = all.length + cuts[1];
+        const first = Math.min(all.length - after.length - body.length + cuts[0], second);
+        for (const piece of [all.slice(0, first), all.slice(first, second)]) {
+          client.write(piece);
+          await nextTurn();
+          await nextTurn();
+        }
+        rest = all.slice(second);
+      }
+      client.write(rest);
+      while (bodies.length < requests.length && !client.destroyed) await nextTurn();
+      expect(bodies).toEqual(requests.map(({ parts }) => parts.join('')));
     });
-    await fc.assert(property, { numRuns: 30 });
+    await fc.assert(property, { numRuns: 150 });
   });
 
-  describe.each([
-    ['at the start of a connection', []],
-    ['after a plain request', [small]],
-  ])('%s', (_, before) => {
-    it('a body waits in the network until it is read, and then arrives whole', async () => {
-      const request = await sent([...before, upload(floodBytes)]);
-      expect(request.socket.bytesRead).toBeLessThan(takenBytesMax);
-      expect(Buffer.concat(await request.toArray()).length).toBe(floodBytes);
-    });
+  it('a body waits in the network until it is read, and then arrives whole', async () => {
+    const request = await sent(upload(floodBytes));
+    expect(request.socket.bytesRead).toBeLessThan(takenBytesMax);
+    expect(Buffer.concat(await request.toArray()).length).toBe(floodBytes);
+  });
 
-    it.each([
-      ['requests without a body', many(small)],
-      ['requests with small bodies', many(upload(2))],
-      ['requests whose bodies fill a buffer', many(upload(17_000))],
-      ['a large body behind one that fills a buffer', upload(17_000) + upload(floodBytes)],
-      ['a large body behind many requests', upload(2).repeat(20) + upload(floodBytes)],
-    ])('the network holds %s, while the first request has no answer', async (_, flood) => {
-      const { socket } = await sent([...before, flood]);
-      expect(socket.bytesRead).toBeLessThan(takenBytesMax);
-    });
+  it.each([
+    ['requests without a body', many(small)],
+    ['requests with small bodies', many(upload(2))],
+    ['requests whose bodies fill a buffer', many(upload(17_000))],
+    ['a large body behind one that fills a buffer', upload(17_000) + upload(floodBytes)],
+    ['a large body behind many requests', upload(2).repeat(20) + upload(floodBytes)],
+  ])('the network holds %s, while the first request has no answer', async (_, flood) => {
+    const { socket } = await sent(flood);
+    expect(socket.bytesRead).toBeLessThan(takenBytesMax);
   });
 });

@@ -3,88 +3,50 @@
  * other error.
  */
 
-import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { failure, type TercetError } from '../../errors.ts';
 import type { BodyWatch } from '../exchange/exchange.ts';
-import type { OpenRequest } from '../exchange/open-requests.ts';
+import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';
 
 const lingerMs = 1_000;
-/** How long answers on their way may take on a connection whose further bytes cannot be read. */
-const answersMsMax = 10_000;
-
-/** The state of a connection whose further bytes cannot be read. */
-export interface Connection {
-  readonly bodies: BodyWatch;
-  /** Requests without their whole answer, oldest first. */
-  readonly open: readonly OpenRequest[];
-  /** The newest request, answered or not. */
-  readonly latest: OpenRequest | undefined;
-}
+/** How long an answer on its way may take on a connection whose further bytes cannot be read. */
+const answerMsMax = 10_000;
 
 interface ParserError extends Error {
   readonly code?: string;
   readonly rawPacket?: Buffer;
 }
 
-/** Connections that wait for answers; the node ignores all further bytes from them. */
-const finishing = new WeakSet<Socket>();
+/** Connections that wait for an answer; the node ignores all further bytes from them. */
+const finishing = new WeakSet<ClientSocket>();
 
-/** Whether the headers of a request took too long. */
-export function isLate(error: Error): boolean {
-  return (error as ParserError).code === 'ERR_HTTP_REQUEST_TIMEOUT';
-}
-
-/**
- * Runs `then` after all bytes that have already arrived are read. A node that was paused or overloaded would otherwise call
- * requests late that had arrived in time. Node reports a late connection only once, so this check has to be right.
- */
-export function onceArrivedIsRead(then: () => void): void {
-  // From a timer, the first callback runs after one look at all connections.
-  setImmediate(() => setImmediate(then));
-}
-
-/**
- * Unreadable bytes may follow requests that are still being answered, and that may have been carried out already. Their clients
- * get those answers first. Only the unreadable rest is answered as having had no effect.
- */
-export function answerParserError(thrown: Error, socket: Socket, { bodies, latest, open }: Connection): void {
+/** Unreadable bytes may be the body of a request that has been carried out already. Its client gets that answer, and no other. */
+export function answerParserError(thrown: Error, socket: ClientSocket, bodies: BodyWatch): void {
   if (finishing.has(socket)) return;
-  const error = thrown as ParserError;
-  if (error.code === 'ECONNRESET' || !socket.writable) {
-    socket.destroy();
-    return;
-  }
-  const last = open.at(-1);
-  if (last !== undefined) {
-    const isTold = !last.request.complete && bodies.breakOff(last.request, errorFor(error));
-    if (!isTold && open.length === 1 && isOnlyBeingRead(last)) refuse(socket, error);
-    else answerAfter(last, socket, error);
+  const error = errorFor(thrown as ParserError);
+  const { latest, open } = socket;
+  if (!socket.writable) socket.destroy();
+  else if (open !== undefined) {
+    const isTold = !open.request.complete && bodies.breakOff(open.request, error);
+    if (!isTold && isOnlyBeingRead(open)) endWith(socket, error);
+    else endAfter(open, socket);
   } else if (latest?.request.complete === false) {
     // These bytes are the rest of a body whose request has its answer.
     endSoon(socket);
-  } else refuse(socket, error);
+  } else endWith(socket, error);
 }
 
 /** A body that never ends leaves no room for another request, and its handler writes nothing until the end. */
-function isOnlyBeingRead({ request, response }: OpenRequest): boolean {
+function isOnlyBeingRead({ request, response }: HeardRequest): boolean {
   return !request.complete && !response.headersSent && request.listenerCount('data') > 0;
 }
 
-function answerAfter({ request, response }: OpenRequest, socket: Socket, error: ParserError): void {
+function endAfter({ response }: HeardRequest, socket: ClientSocket): void {
   finishing.add(socket);
-  const timer = setTimeout(() => socket.destroy(), answersMsMax);
+  const timer = setTimeout(() => socket.destroy(), answerMsMax);
   timer.unref();
   socket.once('close', () => clearTimeout(timer));
-  response.once('finish', () => {
-    // If the body has no end, the request itself is unreadable, and it has its answer already.
-    if (request.complete && socket.writable) refuse(socket, error);
-    else endSoon(socket);
-  });
-}
-
-function refuse(socket: Socket, error: ParserError): void {
-  endWith(socket, errorFor(error));
+  response.once('finish', () => endSoon(socket));
 }
 
 /** Sends the last answer on a connection that no handler uses. */
@@ -112,8 +74,6 @@ function errorFor(error: ParserError): TercetError {
       return failure('headers_too_large');
     case 'HPE_CHUNK_EXTENSIONS_OVERFLOW':
       return failure('too_large');
-    case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return failure('request_timeout');
     case 'HPE_INVALID_METHOD':
       return looksLikeRequest(error.rawPacket)
         ? failure('method_not_allowed', 'The method is not known.')
@@ -126,8 +86,12 @@ function errorFor(error: ParserError): TercetError {
     case 'HPE_UNEXPECTED_TRANSFER_ENCODING':
       return failure('bad_request', 'The length of the request body is not stated in one valid way.');
     default:
-      return failure('bad_request', 'The request is not valid HTTP/1.1.');
+      return notHttp();
   }
+}
+
+export function notHttp(): TercetError {
+  return failure('bad_request', 'The request is not valid HTTP/1.1.');
 }
 
 function looksLikeRequest(packet: Buffer | undefined): boolean {

@@ -3,10 +3,10 @@
  * and errors are those of the port.
  */
 
-import { type IncomingMessage, type Server, request as send } from 'node:http';
+import { type IncomingMessage, request as send } from 'node:http';
 import { Duplex, Readable } from 'node:stream';
 import type { ReadableStream as NodeStream } from 'node:stream/web';
-import { connectionEvent } from './upgrades.ts';
+import type { HttpServer } from './http-server.ts';
 
 export interface InProcessInit extends RequestInit {
   /** The address of the client. Wrong passwords lock out one address at a time. Default `127.0.0.1`. */
@@ -26,11 +26,11 @@ const ofConnection: ReadonlySet<string> = new Set([
 const bodiless: ReadonlySet<number> = new Set([204, 205, 304]);
 
 export class InProcessClients {
-  readonly #server: Server;
+  readonly #server: HttpServer;
   readonly #lines = new Set<LineEnd>();
   #isClosed = false;
 
-  constructor(server: Server) {
+  constructor(server: HttpServer) {
     this.#server = server;
   }
 
@@ -79,7 +79,7 @@ export class InProcessClients {
     [near.other, far.other] = [far, near];
     this.#lines.add(far);
     far.once('close', () => this.#lines.delete(far));
-    this.#server.emit(connectionEvent(this.#server), far);
+    this.#server.accept(far);
     return near;
   }
 }
@@ -158,9 +158,5 @@ class LineEnd extends Duplex {
     if (!this.writableFinished || other.readableEnded) other.destroy();
     else other.once('end', () => other.destroy());
     done(error);
-  }
-
-  destroySoon(): void {
-    this.end(() => this.destroy());
   }
 }

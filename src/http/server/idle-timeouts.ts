@@ -1,0 +1,67 @@
+/**
+ * Ends connections that have no open request: after `headerTimeMsMax` if the head of a request is due, and otherwise after
+ * {@link keepAliveMs}. Node does this only for a server that has a port of its own. One timer serves all connections.
+ */
+
+import { failure } from '../../errors.ts';
+import type { ClientConnection } from '../exchange/client-connection.ts';
+import type { HeardRequest } from '../memory/client-socket.ts';
+import { endWith } from './client-errors.ts';
+
+/** How long a connection stays open without a request. */
+export const keepAliveMs = 75_000;
+/** A request that was sent at the last moment which the answer named is still on its way then. */
+const lateRequestMs = 1_000;
+
+interface Wait {
+  /** The connection's latest request when the timer last looked, what it was doing then, and since when. */
+  latest: HeardRequest | undefined;
+  state: 'answering' | 'idle' | 'head';
+  sinceMs: number;
+}
+
+export class IdleTimeouts {
+  readonly #headerTimeMsMax: number;
+  readonly #waits = new Map<ClientConnection, Wait>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(headerTimeMsMax: number) {
+    this.#headerTimeMsMax = headerTimeMsMax;
+  }
+
+  add(connection: ClientConnection): void {
+    this.#waits.set(connection, { latest: undefined, state: 'head', sinceMs: performance.now() });
+    connection.once('close', () => this.#waits.delete(connection));
+    this.#timer ??= setInterval(this.#look, Math.min(1_000, Math.ceil(this.#headerTimeMsMax / 4))).unref();
+  }
+
+  readonly #look = (): void => {
+    if (this.#waits.size === 0) {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    }
+    const nowMs = performance.now();
+    const late = [...this.#waits].filter(([connection, wait]) => this.#isLate(connection, wait, nowMs));
+    // A node that was paused or overloaded has to read what arrived in time. Two turns include one look at all connections.
+    if (late.length > 0) setImmediate(() => setImmediate(() => this.#end(late, nowMs)));
+  };
+
+  #end(late: readonly (readonly [ClientConnection, Wait])[], nowMs: number): void {
+    for (const [connection, wait] of late) {
+      if (!this.#waits.has(connection) || !this.#isLate(connection, wait, nowMs)) continue;
+      this.#waits.delete(connection);
+      if (wait.state === 'head' && connection.writable) endWith(connection, failure('request_timeout'));
+      else connection.destroy();
+    }
+  }
+
+  #isLate(connection: ClientConnection, wait: Wait, nowMs: number): boolean {
+    const { isInHead, latest, open } = connection;
+    // The head of the first request is due at once.
+    const state = open !== undefined ? 'answering' : isInHead || latest === undefined ? 'head' : 'idle';
+    if (state !== wait.state || latest !== wait.latest)
+      Object.assign(wait, { latest, state, sinceMs: nowMs });
+    if (state === 'answering') return false;
+    return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : keepAliveMs + lateRequestMs);
+  }
+}

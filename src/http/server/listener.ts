@@ -1,0 +1,90 @@
+/**
+ * The port of a node. With a certificate it takes both protocols, so it looks at the first byte of each connection: a TLS
+ * handshake begins with 22, and an HTTP request with a letter.
+ *
+ *   TLS           ──► handshake ──► `onReady`
+ *   HTTP          ──► without a certificate, or where TLS is optional: `onReady` at once
+ *                 ──► otherwise: an answer that says to use https://
+ */
+
+import { createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { failure } from '../../errors.ts';
+import type { TlsServices } from '../../services/tls-services.ts';
+import { endWith } from './client-errors.ts';
+
+const handshake = 22;
+
+export interface ListenerContext {
+  readonly tls: TlsServices | undefined;
+  /** The time that a client has for its first byte, and again for its handshake. */
+  readonly timeoutMs: number;
+  /** Called for a TCP connection that has to show its protocol first. */
+  readonly onArriving: (socket: Socket) => void;
+  /** Called when a socket carries HTTP. @param arrived its TCP connection, if `onArriving` got that */
+  readonly onReady: (socket: Socket, arrived?: Socket) => void;
+}
+
+export function createListener(context: ListenerContext): Server {
+  const { onReady, tls } = context;
+  const accept = tls?.shown === undefined ? onReady : tlsAcceptor(context, tls);
+  // A client may close its half after its last request, and still wait for the answer.
+  return createServer({ allowHalfOpen: true, noDelay: true }, accept);
+}
+
+function tlsAcceptor(
+  { onArriving, onReady, timeoutMs }: ListenerContext,
+  tls: TlsServices,
+): (socket: Socket) => void {
+  /** Connections in their handshake, by their addresses. A TLS socket does not tell which one it wraps. */
+  const shaking = new Map<string, Socket>();
+  const { cert, key } = tls.shown ?? {};
+  const options = {
+    cert,
+    key,
+    handshakeTimeout: timeoutMs,
+    ALPNProtocols: ['http/1.1'],
+  };
+  const server = createTlsServer(options, (socket) => {
+    socket.allowHalfOpen = true;
+    onReady(socket, shaking.get(addressesOf(socket)));
+  });
+  server.on('tlsClientError', (_error, socket) => socket.destroy());
+  tls.onRenewed((renewed) => server.setSecureContext({ cert: renewed.cert, key: renewed.key }));
+  const shakeHands = (socket: Socket): void => {
+    const addresses = addressesOf(socket);
+    shaking.set(addresses, socket);
+    socket.once('close', () => shaking.get(addresses) === socket && shaking.delete(addresses));
+    // A client that closes its half cannot finish the handshake.
+    socket.allowHalfOpen = false;
+    server.emit('connection', socket);
+  };
+  return (socket) => {
+    socket.on('error', () => socket.destroy());
+    onArriving(socket);
+    onFirstByte(socket, timeoutMs, (byte) => {
+      if (byte === handshake) shakeHands(socket);
+      else if (tls.isOptional) onReady(socket, socket);
+      else endWith(socket, failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'));
+    });
+  };
+}
+
+function onFirstByte(socket: Socket, timeoutMs: number, heard: (byte: number) => void): void {
+  const timer = setTimeout(() => socket.destroy(), timeoutMs);
+  const forget = () => clearTimeout(timer);
+  socket.once('close', forget);
+  socket.once('readable', () => {
+    forget();
+    socket.off('close', forget);
+    const bytes = socket.read() as Buffer | null;
+    const first = bytes?.[0];
+    if (bytes === null || first === undefined) return void socket.destroy();
+    socket.unshift(bytes);
+    heard(first);
+  });
+}
+
+function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`;
+}
