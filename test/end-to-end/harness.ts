@@ -21,6 +21,9 @@ import { trustingFetch } from '../../src/runtime/trusting-fetch.ts';
 import { freePorts } from '../ports.ts';
 import { builtMain } from './build.ts';
 
+/** What runs the program in place of this Node, with its arguments. */
+export type Runtime = readonly [program: string, ...argv: string[]];
+
 export interface NodeOptions {
   /** `--node`; default `n1`. */
   readonly name?: string;
@@ -37,6 +40,7 @@ export interface NodeOptions {
   readonly ca?: string;
   /** Gives the program at each start. Default: that of the present sources. */
   readonly main?: () => string;
+  readonly runtime?: Runtime;
 }
 
 export interface TestNode {
@@ -73,6 +77,7 @@ export interface RunOptions {
   readonly cwd?: string;
   /** Default: the program of the present sources. */
   readonly main?: string | undefined;
+  readonly runtime?: Runtime | undefined;
   readonly environment?: Readonly<Record<string, string>>;
 }
 
@@ -140,7 +145,8 @@ export function openHarness(): Harness {
 }
 
 function runMain(argv: readonly string[], options: RunOptions): TestProcess {
-  const child = spawn(process.execPath, [options.main ?? builtMain(), ...argv], {
+  const [program, ...before] = options.runtime ?? [process.execPath];
+  const child = spawn(program, [...before, options.main ?? builtMain(), ...argv], {
     cwd: options.cwd,
     // Nothing of the caller's own TERCET_… settings may leak into a test.
     env: { ...withoutTercet(process.env), ...options.environment },
@@ -184,7 +190,8 @@ function testNode(options: StartedNode, run: Harness['run']): TestNode {
     command,
     output,
     async start() {
-      const started = run(command, { environment: options.environment ?? {}, main: options.main?.() });
+      const { environment = {}, runtime } = options;
+      const started = run(command, { environment, runtime, main: options.main?.() });
       runs.push(started);
       await waitUntilReady({ ask, started, url });
     },
