@@ -92,9 +92,13 @@ export class Calls {
     return this.#addresses[0]!.stringify(value);
   }
 
-  /** Whether calls of one moment may share a request. Other servers give such requests another meaning. */
+  /**
+   * Whether calls of one moment may share a request. Other servers give such requests another meaning. An app's `fetch` may add the
+   * login of each caller, unless the client has one itself.
+   */
   get mayShare(): boolean {
-    return this.#knowsKeys === true && this.options.together !== false;
+    const { credentials, fetch, together, token } = this.options;
+    return this.#knowsKeys === true && (together ?? Boolean(!fetch || token || credentials));
   }
 
   json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {

@@ -25,14 +25,17 @@ export interface ClientOptions {
    * With this option it is read as an `ExactNumber` and written back unchanged. Default false.
    */
   readonly exactNumbers?: boolean;
-  /** Replaces the global `fetch`. One request may serve several calls, so give a caller's identity by `token`, and not here. */
+  /** Replaces the global `fetch`. Feeds share a connection, so give a caller's identity by `token`, and not here. */
   readonly fetch?: typeof fetch;
   /**
    * Recommended. `get` throws in a database that does not exist, `all` and `changes` leave out design documents, and a
    * leaderless write that reaches too few replicas throws. Default false.
    */
   readonly strict?: boolean;
-  /** False: each call is a request of its own. By default, concurrent calls of `get`, `put` and `add` may be batched. */
+  /**
+   * Whether concurrent calls of `get`, `put` and `add` may be batched. Default true, except with `fetch` and neither `token` nor
+   * `credentials`, because that function may sign each caller in.
+   */
   readonly together?: boolean;
   /** The deadline of calls that name none. Default 30,000, and a second more for each 16 KB that a call sends. */
   readonly deadlineMs?: number;

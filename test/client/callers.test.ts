@@ -204,3 +204,24 @@ it('waits for news on one connection for each token, and moves a feed whose toke
   await Promise.all(loops);
   await expect.poll(openLines).toEqual([]);
 });
+
+it('batches no calls whose login may come from the option fetch, unless it is told to', async () => {
+  const { name } = await created('anna');
+  const asked: string[] = [];
+  const fetch: typeof node.fetch = (url, init) => {
+    asked.push(String(url));
+    const headers = new Headers(init?.headers);
+    headers.set('authorization', `Bearer ${requests.getStore()!.kept}`);
+    return node.fetch(url, { ...init, headers });
+  };
+  const read = async (together: { readonly together?: true }, callers: readonly string[]) => {
+    const notes = connect('http://localhost', { fetch, ...together }).database(name);
+    const get = (caller: string) => requests.run(signedIn(caller), () => notes.get('secret'));
+    await get('anna');
+    asked.length = 0;
+    return (await Promise.allSettled(callers.map(get))).map(({ status }) => status);
+  };
+  expect(await read({}, ['anna', 'ben'])).toEqual(['fulfilled', 'rejected']);
+  expect(await read({ together: true }, ['anna', 'anna'])).toEqual(['fulfilled', 'fulfilled']);
+  expect(asked).toHaveLength(1);
+});
