@@ -27,7 +27,10 @@ import { catchUp } from './sharing.ts';
 export async function showSecurity(exchange: Exchange, database: Database): Promise<void> {
   // People change a shared database's `_security` at any time. An admin who writes an old one back would undo a removal, or lock
   // the maker out. The name decides, because a node that is behind may not know yet that the database is shared.
-  if (exchange.services.sharing?.hasSharedForm(database.name) === true) {
+  const { cluster, sharing } = exchange.services;
+  // An admin's tool may write any `_security` back. Without a leader no write succeeds, so the answer does not wait for one.
+  const mayWriteBack = exchange.principal.isAdmin && cluster?.status().leader !== undefined;
+  if (mayWriteBack || sharing?.hasSharedForm(database.name) === true) {
     await catchUp(exchange);
     requireDatabaseLevel(exchange, database, 'list');
   }
