@@ -46,6 +46,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/conformance/switching': 'rest',
   'test/conformance/single-leader-page.': 'rest',
   'test/conformance/whole-backups.': 'rest',
+  'test/conformance/restored-rights.': 'rest',
   'test/conformance/peer-links.': 'rest',
   'test/device/last-write-wins.': 'rest',
   'test/device/lost-versions.': 'rest',

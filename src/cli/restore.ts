@@ -1,7 +1,7 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
 import { OptionsError } from '../config.ts';
-import { templatesDatabase } from '../database/databases.ts';
+import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
 import { nearest } from '../nearest-name.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { userTemplate } from '../sharing/names.ts';
@@ -13,6 +13,7 @@ import { type Progress, progressOn } from './progress.ts';
 import { RestoreReport } from './restore-report.ts';
 import { RestoreRequests } from './restore-requests.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
+import { RightsReport } from './rights-report.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
 
 const restoreFlags = {
@@ -24,6 +25,9 @@ const restoreFlags = {
     repeatable: true,
   },
   overwrite: { help: 'With --document: write its content over changes that were made since.' },
+  replace: {
+    help: 'With --database: delete its documents first. Its rights stay, and devices keep newer documents aside.',
+  },
   revive: { help: 'Bring back documents that were deleted since.' },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
   ...nodeFlags,
@@ -51,7 +55,9 @@ interface Wish {
   readonly ids: ReadonlySet<string> | undefined;
   readonly revives: boolean;
   readonly overwrites: boolean;
+  readonly replaces: boolean;
   readonly withReplications: boolean;
+  readonly rightsReport: RightsReport;
   readonly progress: Progress;
 }
 
@@ -76,6 +82,7 @@ export async function restore(argv: readonly string[]): Promise<number> {
       if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, node, wish);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
       report.end();
+      await wish.rightsReport.lookUpRevived(node);
       for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
       if (wish.ids !== undefined && !wish.overwrites && report.has('newer'))
         progress.print('--overwrite sets a newer document back to the content of the backup.');
@@ -87,6 +94,9 @@ export async function restore(argv: readonly string[]): Promise<number> {
       `tercet: ${error.message}\nThe documents restored so far stay. Run the same command again to go on.`,
     );
     return 1;
+  } finally {
+    // The next run would not know which rights an interrupted one has given.
+    for (const sentence of wish.rightsReport.sentences()) progress.print(sentence);
   }
 }
 
@@ -98,12 +108,21 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
     throw new OptionsError('--document needs --database: name the database that had the document.');
   if (ids === undefined && values.has('overwrite'))
     throw new OptionsError('--overwrite needs --document: name each document that is set back.');
+  const target = (values.get('as') ?? values.get('database'))?.[0];
+  if (values.has('replace') && (target === undefined || ids !== undefined))
+    throw new OptionsError('--replace needs --database, without --document: it replaces one whole database.');
+  if (values.has('replace') && isSystemDatabase(target!))
+    throw new OptionsError(
+      `--replace does not delete ${target}, which the cluster needs: use --revive, or --document.`,
+    );
   return {
     database: values.get('database')?.[0],
     as: values.get('as')?.[0],
     ids: ids && new Set(ids),
     revives: values.has('revive') || ids !== undefined,
     overwrites: values.has('overwrite'),
+    replaces: values.has('replace'),
+    rightsReport: new RightsReport(),
     withReplications: values.has('replications'),
     progress,
   };
@@ -112,7 +131,7 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
 /** Reads the whole file before anything is written, so a damaged one changes nothing. @returns the databases to restore */
 async function check(
   path: string,
-  { database, ids, progress, withReplications }: Wish,
+  { database, ids, progress, replaces, rightsReport, withReplications }: Wish,
   gaps: BackupGaps,
 ): Promise<string[]> {
   const names: string[] = [];
@@ -120,7 +139,11 @@ async function check(
   let documents = 0;
   for await (const line of linesIn(path)) {
     gaps.take(line);
-    if (line.kind === 'database') names.push(parseLine<DatabaseSettings>(line).database);
+    if (line.kind === 'database') {
+      const { database: name, security } = parseLine<DatabaseSettings>(line);
+      names.push(name);
+      if (security !== undefined) rightsReport.noteBackedUp(name, security);
+    }
     if (line.kind !== 'doc') continue;
     if (unseen.size > 0 && names.at(-1) === database) {
       const { doc } = parseLine<{ readonly doc: { readonly _id: string; readonly _deleted?: true } }>(line);
@@ -132,7 +155,7 @@ async function check(
   }
   if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
   const [lack] = gaps.lacks(database);
-  if (lack !== undefined && (!names.includes(database) || unseen.size > 0))
+  if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${lack}`);
   if (!names.includes(database)) throw noSuchDatabase(database, names);
   if (unseen.size === 0) return names.filter((name) => name === database);

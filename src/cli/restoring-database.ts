@@ -20,6 +20,8 @@ import {
   readBackedUp,
 } from './restored-documents.ts';
 import { grownReplication } from './restored-replicas.ts';
+import { RestoredRights } from './restored-rights.ts';
+import type { RightsReport } from './rights-report.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const batchBytesMax = 4_000_000;
@@ -32,7 +34,7 @@ export interface DatabaseSettings {
   readonly database: string;
   readonly replication?: Readonly<Record<string, unknown>>;
   readonly n_wanted?: number;
-  readonly security?: object;
+  readonly security?: SecurityObject;
   readonly revs_limit?: number;
   readonly purged_infos_limit?: number;
   readonly documents?: number;
@@ -51,6 +53,8 @@ interface RestoringOptions {
   readonly ids: ReadonlySet<string> | undefined;
   readonly revives: boolean;
   readonly overwrites: boolean;
+  readonly replaces: boolean;
+  readonly rightsReport: RightsReport;
   readonly progress: Progress;
 }
 
@@ -66,6 +70,7 @@ export class RestoringDatabase {
   readonly #fates: Fates = new Map();
   readonly #notes: string[];
   readonly #isNew: boolean;
+  readonly #rights: RestoredRights;
   #previousId: string | undefined;
   #details = noDetails;
   /** The last leaf, whose attachment contents may still be coming. */
@@ -74,13 +79,14 @@ export class RestoringDatabase {
   #batchBytes = 0;
   #documents = 0;
 
-  private constructor(node: RunningNode, options: RestoringOptions, { isNew, notes }: Made) {
+  private constructor(node: RunningNode, options: RestoringOptions, { isNew, notes, rights }: Made) {
     this.#node = node;
     this.#options = options;
     this.#path = `/${encodeURIComponent(options.name)}`;
     this.#requests = new RestoreRequests(node, this.#path);
     this.#notes = notes;
     this.#isNew = isNew;
+    this.#rights = rights;
   }
 
   static async begin(node: RunningNode, options: RestoringOptions): Promise<RestoringDatabase> {
@@ -108,20 +114,10 @@ export class RestoringDatabase {
     }
   }
 
-  /** Takes the mark off that this restore has set, or one that was interrupted. */
-  async #letMembersIn(): Promise<void> {
-    const { ids, settings } = this.#options;
-    if (ids !== undefined || isDeepStrictEqual(settings.security, defaultSettings.security)) return;
-    const path = `${this.#path}/_security`;
-    const { tercet_restoring: isMarked, ...security } = await call<SecurityObject>(this.#node, 'GET', path);
-    if (isMarked !== true) return;
-    await call(this.#node, 'PUT', path, JSON.stringify(security));
-  }
-
   async end(): Promise<Restored> {
     await this.#finishLast();
     await this.#send();
-    await this.#letMembersIn();
+    await this.#rights.letUsersIn();
     return { name: this.#options.name, fates: this.#fates, notes: this.#notes };
   }
 
@@ -194,7 +190,8 @@ export class RestoringDatabase {
     if (refusal !== undefined && (this.#fates.get('refused') ?? 0) <= refusalsShownMax)
       this.#notes.push(`${id}: ${refusal}`);
     this.#documents += 1;
-    const { name, progress, settings } = this.#options;
+    const { name, progress, rightsReport, settings } = this.#options;
+    if (name === '_users') rightsReport.noteAccount(id, fate);
     if (this.#documents % batchDocumentsMax === 0)
       progress.show(
         `${name}: ${this.#documents.toLocaleString('en')} of ${(settings.documents ?? 0).toLocaleString('en')}`,
@@ -229,12 +226,14 @@ interface Made {
   readonly isNew: boolean;
   /** For the operator. */
   readonly notes: string[];
+  readonly rights: RestoredRights;
 }
 
 /** Makes the database with its settings, unless it exists. */
-async function make(node: RunningNode, { ids, name, settings }: RestoringOptions): Promise<Made> {
+async function make(node: RunningNode, options: RestoringOptions): Promise<Made> {
+  const { ids, name, replaces, rightsReport, settings } = options;
   const path = `/${encodeURIComponent(name)}`;
-  const { revs_limit, purged_infos_limit, security = {} } = settings;
+  const { revs_limit, purged_infos_limit } = settings;
   const { owners: _, strategy, ...counts } = await grownReplication(node, settings);
   const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, JSON.stringify(value));
   const notes: string[] = [];
@@ -246,6 +245,8 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
         throw error;
       },
     );
+  const rights = new RestoredRights(node, options);
+  await rights.prepare(replaces);
   let isNew: boolean;
   try {
     isNew = await create({ strategy, ...counts });
@@ -262,39 +263,27 @@ async function make(node: RunningNode, { ids, name, settings }: RestoringOptions
   }
   if (isNew && Number(counts.n) > Number(settings.replication?.n))
     notes.push(`It has n=${counts.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
-  // The security object comes last, and before any document. So the next restore finishes the work of one that ends in between.
-  const unusual = [
-    { at: '/_revs_limit', value: revs_limit, usual: defaultSettings.revisionsLimit },
-    { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultSettings.purgedInfosLimit },
-    { at: '/_security', value: security, usual: defaultSettings.security },
-  ].filter(({ usual, value }) => value !== undefined && !isDeepStrictEqual(value, usual));
-  if (unusual.length > 0 && (isNew || (await isUntouched(node, path)))) {
-    for (const { at, value } of unusual)
-      await put(
-        at,
-        at === '/_security' && ids === undefined ? { ...security, tercet_restoring: true } : value,
-      );
-  } else if (name === '_users' && ids === undefined) {
-    // This database always exists, so the operator may not expect that it keeps its settings.
-    const { tercet_restoring: _mark, ...present } = await call<SecurityObject>(
-      node,
-      'GET',
-      `${path}/_security`,
-    );
-    if (!isDeepStrictEqual(present, security))
-      notes.push(
-        `_users was in use, and keeps its _security. That of the backup is ${JSON.stringify(security)}`,
-      );
+  // An admin's app may have created a replaced database again, before this command did.
+  const inUse = isNew || replaces ? undefined : await securityInUse(node, path);
+  if (inUse === undefined) {
+    const unusual = [
+      { at: '/_revs_limit', value: revs_limit, usual: defaultSettings.revisionsLimit },
+      { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultSettings.purgedInfosLimit },
+    ].filter(({ usual, value }) => value !== undefined && value !== usual);
+    for (const { at, value } of unusual) await put(at, value);
   }
-  return { isNew, notes };
+  // The rights come last, so the next restore finishes the work of one that ends in between.
+  await rights.settle(inUse);
+  if (ids === undefined || inUse === undefined) rightsReport.noteDatabase(rights.outcome);
+  return { isNew, notes, rights };
 }
 
-/** Whether a database is as it was created: it has no document, and only admins may use it. */
-async function isUntouched(node: RunningNode, path: string): Promise<boolean> {
-  const get = (at: string) => call<Readonly<Record<string, unknown>>>(node, 'GET', `${path}${at}`);
-  if (!isDeepStrictEqual(await get('/_security'), defaultSettings.security)) return false;
-  const { doc_count, doc_del_count } = await get('');
-  return doc_count === 0 && doc_del_count === 0;
+/** Undefined for a database that is as it was created: it has no document, and only admins may use it. */
+async function securityInUse(node: RunningNode, path: string): Promise<SecurityObject | undefined> {
+  const security = await call<SecurityObject>(node, 'GET', `${path}/_security`);
+  if (!isDeepStrictEqual(security, defaultSettings.security)) return security;
+  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', path);
+  return doc_count === 0 && doc_del_count === 0 ? undefined : security;
 }
 
 /** Repeating is safe, because joining revisions twice changes nothing. */

@@ -24,6 +24,7 @@ import type { Clock } from '../runtime/ports.ts';
 import type { JsonObject } from '../services/services.ts';
 import type { Invitation, Person, Right, RightChanges } from '../services/sharing.ts';
 import { makerOf, parseSharedName, type SharedName, sha256 } from './names.ts';
+import { replacementsIn } from './replacements.ts';
 import {
   changed,
   departed,
@@ -79,6 +80,7 @@ export class LeaderChanges implements RightChanges {
     this.#count(by);
     const create = async () => {
       this.#requireAccount(by);
+      if (replacementsIn(databases).has(name)) throw beingRestored();
       const isBegun = databases.has(name);
       if (isBegun && !isUnfinished(databases.get(name))) throw failure('file_exists');
       const template = this.#templateFor(parsed, by);
@@ -204,8 +206,7 @@ export class LeaderChanges implements RightChanges {
     const database = this.#context.databases.get(name);
     const security = database.security();
     // The restore reads the `_security` and writes it back at its end.
-    if (security.tercet_restoring === true && !by.isAdmin)
-      throw failure('service_unavailable', 'The database is being restored.', { retryAfterSeconds: 1 });
+    if (security.tercet_restoring === true && !by.isAdmin) throw beingRestored();
     return { database, security };
   }
 
@@ -292,6 +293,10 @@ function isUnfinished(database: Database): boolean {
   const security = database.security();
   if (database.leaderless !== undefined) return security === adminsOnly;
   return database.place === 0 && isDeepStrictEqual(security, adminsOnly);
+}
+
+function beingRestored(): TercetError {
+  return failure('service_unavailable', 'The database is being restored.', { retryAfterSeconds: 1 });
 }
 
 function notShared(code: 'bad_request' | 'forbidden'): TercetError {

@@ -1,5 +1,6 @@
 /** Shared databases, as every node sees them: their templates, their people, and the rules that their templates give them. */
 
+import { givenRight } from '../access/database-security.ts';
 import type { Inherited } from '../database/admission/validation.ts';
 import type { Database } from '../database/database.ts';
 import { templatesDatabase } from '../database/databases.ts';
@@ -9,6 +10,7 @@ import type { Invitation, ListedDatabase, Person, SharingServices } from '../ser
 import { DeletedAccounts, type DeletedAccountsContext, deletionOf } from './deleted-accounts.ts';
 import { LeaderChanges, type LeaderChangesContext } from './leader-changes.ts';
 import { isTemplateName, makerOf, parseSharedName, userTemplate } from './names.ts';
+import { replacementsIn } from './replacements.ts';
 import { openInvitations } from './rights.ts';
 import { SharedIndex } from './shared-index.ts';
 import { type Template, Templates, templateDefaults, templateHooks } from './templates.ts';
@@ -81,7 +83,12 @@ export class Sharing implements SharingServices {
   }
 
   databasesOf(person: Pick<Person, 'name' | 'roles'>): readonly ListedDatabase[] {
-    return this.#index.databasesOf(person);
+    const replaced = [...replacementsIn(this.#context.databases)].flatMap(([name, security]) => {
+      const [template, right] = [parseSharedName(name)?.template, givenRight(person, security)];
+      const isAway = template !== undefined && this.templateOf(name) === undefined;
+      return isAway && right !== 'none' ? [{ name, template, right }] : [];
+    });
+    return [...this.#index.databasesOf(person), ...replaced].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   watch(person: Person, listener: () => void): () => void {

@@ -1,9 +1,6 @@
 /** A backup that exits with 0 has every database as it was. Any other one saves the rest, names its gaps, and counts for no metric. */
 
-import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import type { ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { backup } from '../../src/cli/backup.ts';
@@ -12,8 +9,7 @@ import { restore } from '../../src/cli/restore.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { DatabaseKeys, keyKinds } from '../../src/store/keys.ts';
 import { strategyNames } from '../../src/strategies.ts';
-import { createProxyServer } from '../proxy-server.ts';
-import { runOn } from './backup-commands.ts';
+import { runOn, wayTo } from './backup-commands.ts';
 import { startTestApp } from './http-app.ts';
 import { eventually, openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
@@ -39,23 +35,6 @@ async function contentOf(file: string): Promise<Record<string, string[]>> {
 async function countedAt(world: SharingWorld, node: TercetNode): Promise<boolean> {
   const metrics = await (await node.fetch('/metrics', { headers: world.loginOf('root') })).text();
   return metrics.includes('tercet_last_backup_timestamp_seconds');
-}
-
-/** A way to a node, on which `pass` gets each answer and passes it on. It may throw to break the connection. */
-async function wayTo(node: TercetNode, pass: (answer: Response, out: ServerResponse) => Promise<unknown>) {
-  const server = createProxyServer(async (incoming, out) => {
-    const { method = 'GET', url = '' } = incoming;
-    const body = method === 'GET' ? null : Buffer.concat(await incoming.toArray());
-    const headers = { authorization: incoming.headers.authorization!, 'content-type': 'application/json' };
-    const answer = await node.fetch(url, { method, headers, body });
-    await pass(answer, out.writeHead(answer.status)).then(
-      () => out.end(),
-      () => out.destroy(),
-    );
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
 /** Stops reading the first answer at the line `at`, until `meanwhile` has ended. */
@@ -160,6 +139,9 @@ describe('while a backup waits for its reader', () => {
       code: 0,
       text: lack,
     });
+    await expect(runOn(file, restore, owner, '--database', 'album', '--replace')).rejects.toThrow(
+      'lacks the rest',
+    );
     expect((await world.must('root', 'GET /copy/_all_docs')).rows).toMatchObject([{ id: 'a' }]);
   }, 60_000);
 });
@@ -231,6 +213,12 @@ test('a node that is down costs only the data that it alone holds, and the backu
   for (const lack of lacks) expect(restored).toEqual({ code: 0, text: expect.stringContaining(lack) });
   for (const name of ownerOf.keys())
     expect(await target.status('root', `GET /${name}/cart`)).toBe(missing.includes(name) ? 404 : 200);
+
+  // The earlier backup brings back a database whose only owner is lost for good.
+  await world.must('root', `DELETE /_cluster/nodes/${lost.name}?force=true`);
+  const replaced = await runOn(file, restore, other, '--database', missing[0]!, '--replace');
+  expect(replaced).toEqual({ code: 0, text: `${missing[0]}: 1 restored\n` });
+  await world.must('root', `GET /${missing[0]}/cart`);
 }, 90_000);
 
 test('a backup that may lack writes of a silent node has its own exit code, and counts for no metric', async () => {

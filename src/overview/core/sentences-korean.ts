@@ -105,7 +105,7 @@ export const korean: Sentences = {
     ],
     unreachable: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 어느 복제본에도 닿지 못합니다.`,
-      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스를 삭제하고 백업에서 복원하세요.`,
+      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스마다 \`tercet restore --replace\` 명령을 실행하세요.`,
     ],
     unreadable: ({ databases, nodes }) => [
       `${databases} 데이터베이스에서 응답하는 복제본이 모자랍니다.`,

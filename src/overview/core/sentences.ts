@@ -106,7 +106,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   unreachable: ({ databases, nodes }) => [
     `No copy of ${databases} is in reach.`,
-    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, delete each database and restore it from a backup.`,
+    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run \`tercet restore --replace\` for each database.`,
   ],
   unreadable: ({ databases, nodes }) => [
     `Too few copies of ${databases} answer.`,

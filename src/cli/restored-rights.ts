@@ -1,0 +1,145 @@
+/**
+ * Gives one database of a restore its `_security`.
+ *
+ *     the database                                 has afterwards
+ *     is in use, or is replaced                    the rights that it has now
+ *     is missing, or empty and closed              those of the backup
+ *     is a copy (`--as`) of a shared database      no people, because it would appear in their apps
+ *
+ * Users stay out of a database that gets rights, until it has all its documents.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { templatesDatabase } from '../database/databases.ts';
+import type { SecurityObject } from '../database/model.ts';
+import { adminsOnly } from '../database/settings.ts';
+import { replacementsId } from '../sharing/replacements.ts';
+import { hasManagers } from '../sharing/rights.ts';
+import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+
+const callMsMax = 120_000;
+const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
+
+export interface RightsOutcome {
+  readonly kind: 'kept' | 'given' | 'closed';
+  readonly database: string;
+  readonly now: SecurityObject;
+  readonly backedUp: SecurityObject;
+}
+
+interface RightsOptions {
+  readonly name: string;
+  readonly settings: { readonly database: string; readonly security?: SecurityObject };
+  /** Undefined: the whole database is restored. */
+  readonly ids: ReadonlySet<string> | undefined;
+}
+
+export class RestoredRights {
+  readonly #node: RunningNode;
+  readonly #name: string;
+  readonly #isWhole: boolean;
+  readonly #backedUp: SecurityObject;
+  #kind: RightsOutcome['kind'];
+  #security: SecurityObject;
+  #isNoted = false;
+  #isMarked = false;
+
+  constructor(node: RunningNode, { ids, name, settings }: RightsOptions) {
+    this.#node = node;
+    this.#name = name;
+    this.#isWhole = ids === undefined;
+    this.#backedUp = withoutMark(settings.security ?? adminsOnly);
+    this.#kind = name !== settings.database && hasManagers(this.#backedUp) ? 'closed' : 'given';
+    this.#security = this.#kind === 'closed' ? closedCopy : this.#backedUp;
+  }
+
+  get outcome(): RightsOutcome {
+    return { kind: this.#kind, database: this.#name, now: this.#security, backedUp: this.#backedUp };
+  }
+
+  /** Comes before the creation. A replaced database is deleted, and devices see no removal; see sharing/replacements.ts. */
+  async prepare(replaces: boolean): Promise<void> {
+    if (!replaces && !hasManagers(this.#backedUp)) return;
+    // An earlier replacement may have ended after the deletion.
+    const noted = (await this.#replacements())?.databases[this.#name];
+    const present = replaces ? await securityOf(this.#node, this.#name) : undefined;
+    const isInUse = present !== undefined && !isDeepStrictEqual(present, adminsOnly);
+    const kept = isInUse ? withoutMark(present) : (noted ?? present);
+    if (kept === undefined) return;
+    [this.#kind, this.#security] = ['kept', kept];
+    this.#isNoted = noted !== undefined || hasManagers(kept);
+    if (!replaces) return;
+    if (this.#isNoted) await this.#noteReplacement(kept);
+    await unlessMissing(call(this.#node, 'DELETE', pathOf(this.#name)));
+  }
+
+  /** Comes before the first document. @param inUse the present rights; undefined for a database that is as it was created */
+  async settle(inUse: SecurityObject | undefined): Promise<void> {
+    if (inUse === undefined) await this.#give();
+    else this.#keep(inUse);
+    if (this.#isNoted) await this.#noteReplacement(undefined);
+  }
+
+  async #give(): Promise<void> {
+    this.#isMarked = this.#isWhole && !isDeepStrictEqual(this.#security, adminsOnly);
+    if (this.#isMarked) await this.#put({ ...this.#security, tercet_restoring: true });
+    else if (!isDeepStrictEqual(this.#security, adminsOnly)) await this.#put(this.#security);
+  }
+
+  /** Leaves a database in use as it is. One with the mark got its rights from a restore that was interrupted. */
+  #keep(present: SecurityObject): void {
+    this.#isMarked = this.#isWhole && present.tercet_restoring === true;
+    const isAsGiven = isDeepStrictEqual(withoutMark(present), this.#security);
+    if (!isAsGiven || (this.#kind === 'given' && !this.#isMarked)) this.#kind = 'kept';
+    this.#security = withoutMark(present);
+  }
+
+  async letUsersIn(): Promise<void> {
+    if (!this.#isMarked) return;
+    const present = await securityOf(this.#node, this.#name);
+    // An admin may have changed the rights meanwhile. A node that lags behind may still show those of the creation.
+    if (present !== undefined && !isDeepStrictEqual(present, adminsOnly))
+      this.#security = withoutMark(present);
+    await this.#put(this.#security);
+  }
+
+  #put(security: SecurityObject): Promise<unknown> {
+    return call(this.#node, 'PUT', `${pathOf(this.#name)}/_security`, security);
+  }
+
+  #replacements() {
+    type Noted = { readonly _rev: string; readonly databases: Readonly<Record<string, SecurityObject>> };
+    return unlessMissing(call<Noted>(this.#node, 'GET', `/${templatesDatabase}/${replacementsId}`));
+  }
+
+  /** Without `_templates` no device removes a database, so nothing needs to be noted. */
+  async #noteReplacement(security: SecurityObject | undefined): Promise<void> {
+    const noted = await this.#replacements();
+    const body = { ...noted, databases: { ...noted?.databases, [this.#name]: security } };
+    await unlessMissing(call(this.#node, 'PUT', `/${templatesDatabase}/${replacementsId}`, body));
+  }
+}
+
+/** Undefined: there is no such database. */
+export function securityOf(node: RunningNode, database: string): Promise<SecurityObject | undefined> {
+  return unlessMissing(call(node, 'GET', `${pathOf(database)}/_security`));
+}
+
+function withoutMark({ tercet_restoring: _, ...security }: SecurityObject): SecurityObject {
+  return security;
+}
+
+function pathOf(database: string): string {
+  return `/${encodeURIComponent(database)}`;
+}
+
+function call<Answer>(node: RunningNode, method: 'GET' | 'PUT' | 'DELETE', path: string, body?: object) {
+  return patiently(() => node.json<Answer>(method, path, { timeoutMs: callMsMax, ...(body && { body }) }));
+}
+
+function unlessMissing<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
+  return answer.catch((error: unknown) => {
+    if (error instanceof RunningNodeError && error.status === 404) return undefined;
+    throw error;
+  });
+}

@@ -1,0 +1,26 @@
+/**
+ * `tercet restore --replace` deletes a database and creates it again. A device clears its copy of a shared database that is missing in its
+ * person's list, and it may have the last copy of newer documents. So the command first writes the `_security` into a local document of
+ * `_templates`, and lists name the database by that document until it has its rights again. Its maker cannot create it meanwhile.
+ *
+ *     { "_id": "_local/tercet-replacing", "databases": { "list-5d1f…e2-groceries": { "members": … } } }
+ */
+
+import { groupIn } from '../access/database-security.ts';
+import { type Databases, templatesDatabase } from '../database/databases.ts';
+import type { SecurityObject } from '../database/model.ts';
+
+export const replacementsId = '_local/tercet-replacing';
+
+/** The rights of each database that is being replaced. An admin may have written anything here, so other forms name nobody. */
+export function replacementsIn(databases: Databases): ReadonlyMap<string, SecurityObject> {
+  const noted =
+    databases.has(templatesDatabase) && databases.get(templatesDatabase).readLocal(replacementsId);
+  const replaced: object = noted ? Object(JSON.parse(Buffer.from(noted.body).toString()).databases) : {};
+  return new Map(
+    Object.entries(replaced).map(([name, value]) => {
+      const security = Object(value);
+      return [name, { ...security, admins: groupIn(security.admins), members: groupIn(security.members) }];
+    }),
+  );
+}

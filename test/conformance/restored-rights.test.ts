@@ -1,0 +1,194 @@
+/** A restore gives nobody access in silence, names each right that is not as in the backup, and costs no device its last copy. */
+
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { backup } from '../../src/cli/backup.ts';
+import { restore } from '../../src/cli/restore.ts';
+import { OptionsError } from '../../src/config.ts';
+import { memoryStorage, openDevice } from '../../src/device/device.ts';
+import type { TercetNode } from '../../src/node.ts';
+import { strategyNames } from '../../src/strategies.ts';
+import { idsIn } from '../device/lone-node.ts';
+import { runOn, wayTo } from './backup-commands.ts';
+import { openWorld } from './replication-world.ts';
+import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
+
+const files = openWorld();
+const patience = { timeout: 20_000 };
+let world: SharingWorld;
+let follower: TercetNode;
+let file: string;
+
+beforeAll(async () => {
+  world = await openSharingWorld([undefined, undefined, undefined]);
+  const { leader } = await world.must('root', 'GET /_cluster');
+  follower = world.nodes.find(({ name }) => name !== leader)!;
+  file = join(await files.directory(), 'backup');
+}, 60_000);
+afterAll(() => Promise.all([world.close(), files.close()]));
+
+const backUp = async () => expect((await runOn(file, backup, follower)).code).toBe(0);
+const listOf = async (person: string) =>
+  (await world.must(person, 'GET /_shared')).databases.map(({ name }: { name: string }) => name);
+
+async function restored(...words: readonly string[]): Promise<string> {
+  const { code, text } = await runOn(file, restore, follower, ...words);
+  expect(code, text).toBe(0);
+  return text;
+}
+
+test.each(strategyNames)(
+  'devices keep what was written after the backup of a %s database that is replaced, online or not',
+  async (strategy) => {
+    const anna = world.person();
+    const name = await world.create(anna, strategy);
+    await world.caughtUp();
+    const [ben, removed] = [await world.guest(anna, name, 'write'), await world.guest(anna, name, 'read')];
+    await world.must('root', `PUT /${name}/old`, {});
+    await backUp();
+    await world.setRight(anna, name, removed, 'none');
+    const late = await world.guest(anna, name, 'write');
+    await world.must('root', `PUT /${name}/later`, {});
+
+    const phoneOf = async (person: string, storage = memoryStorage()) => {
+      const token = () => world.loginOf(person).authorization.slice('Bearer '.length);
+      const device = openDevice(follower.url, { token, storage });
+      onTestFinished(() => device.close());
+      await device.signIn();
+      return { device, storage, notes: device.database(name) };
+    };
+    const [online, joined, offline] = [await phoneOf(ben), await phoneOf(late), await phoneOf(ben)];
+    for (const { device, notes } of [online, joined, offline]) {
+      await expect.poll(() => idsIn(notes), patience).toEqual(['later', 'old']);
+      for await (const list of device.shared()) if (list.length > 0) break;
+    }
+    await offline.device.close();
+
+    // The first run ends right after the deletion. The second one finishes the work, with the flag or without.
+    let isDeleted = false;
+    const breaking = await wayTo(follower, async (answer, out, method) => {
+      isDeleted ||= method === 'DELETE';
+      if (isDeleted) throw new Error('the network is gone');
+      out.write(await answer.text());
+    });
+    expect((await runOn(file, restore, breaking, '--database', name, '--replace')).code).toBe(1);
+    for (const { notes } of [online, joined])
+      await expect.poll(() => notes.sync.state, patience).toBe('denied');
+    expect([await listOf(ben), await listOf(late), await listOf(removed)]).toEqual([[name], [name], []]);
+    expect(await world.status(anna, `PUT /${name}`)).toBe(503);
+
+    const text = await restored('--database', name, ...(strategy === 'leaderless' ? [] : ['--replace']));
+    expect(text).toContain(`"${removed}" has none, and had read; "${late}" has write, and had none`);
+    expect(await world.people(name)).toEqual({ [anna]: 'manage', [ben]: 'write', [late]: 'write' });
+    for (const { notes } of [online, joined, await phoneOf(ben, offline.storage)]) {
+      const kept = async () => [
+        await idsIn(notes),
+        notes.sync.refused.map(({ error, id }) => `${id} ${error}`),
+      ];
+      await expect.poll(kept, patience).toEqual([['old'], ['later lost']]);
+    }
+    expect(await world.status('root', `GET /${name}/later`)).toBe(404);
+
+    await world.must('root', `PUT /${name}/last`, {});
+    await expect.poll(() => idsIn(online.notes), patience).toEqual(['last', 'old']);
+    await restored('--database', name, '--replace');
+    await expect
+      .poll(() => online.notes.sync.refused.map(({ id }) => id).sort(), patience)
+      .toEqual(['last', 'later']);
+
+    // A deletion is still one.
+    await world.must(anna, `DELETE /${name}`);
+    expect(await listOf(ben)).toEqual([]);
+  },
+  90_000,
+);
+
+test('--replace deletes nothing unless one whole database of the backup takes its place', async () => {
+  await world.must('root', 'PUT /precious');
+  await backUp();
+  await world.must('root', 'PUT /precious/newer', {});
+  await world.must('root', 'PUT /unsaved');
+  const wishes = [
+    '',
+    '--database precious --document newer',
+    '--database _users',
+    '--database precious --as _users',
+    '--database unsaved',
+  ];
+  for (const wish of wishes)
+    await expect(restored('--replace', ...wish.split(' ').filter(Boolean))).rejects.toThrow(OptionsError);
+  for (const path of ['precious/newer', 'unsaved']) await world.must('root', `GET /${path}`);
+});
+
+test('a copy of a shared database is closed, and a database that comes back names all who have access', async () => {
+  const anna = world.person();
+  const name = await world.create(anna, 'single-leader');
+  await world.caughtUp();
+  const ben = await world.guest(anna, name, 'write');
+  await world.invite(anna, name, { right: 'read' });
+  await world.must('root', 'PUT /staff');
+  await world.must('root', 'PUT /staff/_security', { members: { roles: ['staff'] } });
+  await backUp();
+  await world.setRight(anna, name, ben, 'none');
+  const access = `"${anna}" (manage), "${ben}" (write), an open invitation (read)`;
+
+  expect(await restored('--database', name, '--as', `${name}-old`)).toContain(
+    `only admins may use. The backup has: ${access}`,
+  );
+  expect([await listOf(anna), await listOf(ben)]).toEqual([[name], []]);
+  expect(await world.setRight('root', `${name}-old`, anna, 'manage')).toBe(200);
+  expect(await listOf(anna)).toEqual([name, `${name}-old`]);
+  expect(await restored('--database', 'staff', '--as', 'staff-old')).toContain('the role "staff" (write)');
+
+  await world.must('root', `DELETE /${name}`);
+  expect(await restored('--database', name)).toContain(`${name} has the rights of the backup: ${access}`);
+}, 60_000);
+
+test('an account that is brought back has a line for each database that it has lost', async () => {
+  const cleo = await world.addAccount('cleo');
+  await world.caughtUp();
+  const [ours, hers] = [await world.create(cleo, 'multi-leader'), await world.create(cleo, 'single-leader')];
+  await world.caughtUp();
+  const ben = await world.guest(cleo, ours, 'write');
+  await backUp();
+  const account = '/_users/org.couchdb.user:cleo';
+  await world.must('root', `DELETE ${account}?rev=${(await world.must('root', `GET ${account}`))._rev}`);
+  await expect.poll(() => world.status('root', `GET /${hers}`), patience).toBe(404);
+  await expect.poll(() => world.people(ours), patience).toEqual({ [ben]: 'manage' });
+
+  const lost = `${ours} keeps its _security, unlike that of the backup: "cleo" has none, and had manage; "${ben}" has manage, and had write.`;
+  const text = await restored('--database', '_users', '--revive');
+  for (const line of ['can sign in again: cleo', lost, `${hers} of cleo is missing`])
+    expect(text).toContain(line);
+  const whole = await restored();
+  for (const line of [lost, `${hers} has the rights of the backup: "cleo" (manage)`])
+    expect(whole).toContain(line);
+}, 60_000);
+
+test.each(strategyNames)(
+  'an admin reads the _security of a %s database that he has just written, at any node',
+  async (strategy) => {
+    await world.must('root', `PUT /rights-${strategy}?strategy=${strategy}`);
+    await world.caughtUp();
+    for (let round = 0; round < 30; round += 1) {
+      await world.must('root', `PUT /rights-${strategy}/_security`, { members: { names: [`${round}`] } });
+      const { members } = await world.must('root', `GET /rights-${strategy}/_security`, undefined, follower);
+      expect(members.names).toEqual([`${round}`]);
+    }
+  },
+);
+
+test('a restore opens a database although the node shows an older _security', async () => {
+  await world.must('root', 'PUT /lagging?strategy=multi-leader');
+  await world.caughtUp();
+  const created = JSON.stringify(await world.must('root', 'GET /lagging/_security'));
+  const security = { admins: { names: [], roles: [] }, members: { names: ['dora'], roles: [] } };
+  await world.must('root', 'PUT /lagging/_security', security);
+  await backUp();
+  const lagging = await wayTo(follower, async (answer, out) => {
+    const text = await answer.text();
+    out.write(text.includes('tercet_restoring') ? created : text);
+  });
+  expect((await runOn(file, restore, lagging, '--database', 'lagging', '--as', 'opened')).code).toBe(0);
+  expect(await world.must('root', 'GET /opened/_security')).toEqual(security);
+}, 60_000);
