@@ -10,9 +10,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { OptionsError } from '../config.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
+import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
@@ -69,6 +71,7 @@ export class RestoredRights {
     [this.#kind, this.#security] = ['kept', kept];
     this.#isNoted = noted !== undefined || hasManagers(kept);
     if (!replaces) return;
+    await requireUpgraded(this.#node);
     if (this.#isNoted) await this.#noteReplacement(kept);
     await unlessMissing(call(this.#node, 'DELETE', pathOf(this.#name)));
   }
@@ -123,6 +126,16 @@ export class RestoredRights {
 /** Undefined: there is no such database. */
 export function securityOf(node: RunningNode, database: string): Promise<SecurityObject | undefined> {
   return unlessMissing(call(node, 'GET', `${pathOf(database)}/_security`));
+}
+
+/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
+async function requireUpgraded(node: RunningNode): Promise<void> {
+  const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
+  const older = nodes
+    .filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? ''))
+    .map(({ name }) => name);
+  if (older.length > 0)
+    throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
 }
 
 function withoutMark({ tercet_restoring: _, ...security }: SecurityObject): SecurityObject {

@@ -117,6 +117,12 @@ test('--replace deletes nothing unless one whole database of the backup takes it
   ];
   for (const wish of wishes)
     await expect(restored('--replace', ...wish.split(' ').filter(Boolean))).rejects.toThrow(OptionsError);
+  const older = await wayTo(follower, async (answer, out) =>
+    out.write((await answer.text()).replace(/"version":"[^"]*"/, '"version":"0.4.0"')),
+  );
+  await expect(runOn(file, restore, older, '--database', 'precious', '--replace')).rejects.toThrow(
+    'upgrade n',
+  );
   for (const path of ['precious/newer', 'unsaved']) await world.must('root', `GET /${path}`);
 });
 
