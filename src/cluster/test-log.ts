@@ -56,6 +56,7 @@ export class TestLog {
       store,
       databases,
       clock: systemClock,
+      random: systemRandom,
       transport: noPeers,
       group: () => group,
       removal: () => undefined,
@@ -69,7 +70,6 @@ export class TestLog {
     };
     const cluster = new Cluster(replicated, {
       ...common,
-      random: systemRandom,
       hasSecret: false,
       followerWrites: 'forward',
       leaderChoice: 'elected',
@@ -141,6 +141,7 @@ export class TestLog {
     return {
       visible: { index: asIndex(applied), term: asTerm(term) },
       leader,
+      term,
       leaderReady,
       removal: undefined,
     };

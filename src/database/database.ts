@@ -45,6 +45,7 @@ import {
 import { FeedChapters } from './feed/feed-chapters.ts';
 import { type FeedPast, readPast } from './feed/feed-past.ts';
 import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './feed/index-feed.ts';
+import { LogChapters } from './feed/log-chapters.ts';
 import { OtherFeeds } from './feed/other-feeds.ts';
 import { mayShowChange, mayShowPlace } from './feed/shown-changes.ts';
 import { readVanished } from './feed/vanished.ts';
@@ -140,6 +141,7 @@ export class Database {
   #settler: ConflictSettler | undefined;
   #siblings: SiblingSettler | undefined;
   #knownPast: FeedPast | undefined;
+  #knownLogChapters: LogChapters | undefined;
   /** The rule in force and the count of {@link designChanges} when all stored conflicts were last given to the rule. */
   #appliedRule: { readonly rule: ResolverRule | undefined; readonly designChanges: number } | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
@@ -420,6 +422,11 @@ export class Database {
     return formatPosition(position, this.#otherFeeds?.seenAt(position.place));
   }
 
+  /** The token of a place in this feed, such as that of an index. */
+  sequenceAt(place: number): string {
+    return formatPosition(this.#positionAt(place));
+  }
+
   /**
    * The place up to which a reader with this token has read this feed; undefined when the token names only other feeds.
    */
@@ -436,12 +443,26 @@ export class Database {
     return place !== undefined && place < readVanished(this.#context).forgottenPlace;
   }
 
-  /** Adds the places here at which the readers of former feeds go on. */
-  #continued(named: readonly Position[]): readonly Position[] {
+  /** Leaves out the places that were given again, and adds those here at which the readers of former feeds go on. */
+  #continued(told: readonly Position[]): readonly Position[] {
     const { incarnation } = this;
+    const named = told.filter((position) => !this.#hasRewritten(position));
     const former = named.filter((position) => position.incarnation !== incarnation);
     const places = former.flatMap((position) => presentPlace(this.#past.feeds, position) ?? []);
     return [...named, ...places.map((place) => ({ incarnation, place }))];
+  }
+
+  /** This feed has the places of its former bases, and their chapters too. */
+  #hasRewritten(position: Position): boolean {
+    const isBase = ({ end, incarnation }: FormerFeed) =>
+      end !== undefined && incarnation === position.incarnation;
+    const hasPlaces = position.incarnation === this.incarnation || this.#past.feeds.some(isBase);
+    return hasPlaces && this.#logChapters.hasRewritten(position);
+  }
+
+  get #logChapters(): LogChapters {
+    this.#knownLogChapters ??= LogChapters.read(this.#context, this.#counters.logChapter);
+    return this.#knownLogChapters;
   }
 
   get #past(): FeedPast {
@@ -1055,6 +1076,7 @@ export class Database {
     if (result.settings !== undefined) this.#adopt(decodeSettings(result.settings));
     chapter?.begin();
     this.#noteNewDocuments(result.counters);
+    if (result.counters.logChapter !== this.#counters.logChapter) this.#knownLogChapters = undefined;
     this.#counters = result.counters;
     if (result.designs.length > 0) this.#designChanges += 1;
     this.#validation.designsChanged(result.designs);
@@ -1091,7 +1113,10 @@ export class Database {
   }
 
   #positionAt(place: number): Position {
-    return { incarnation: this.incarnation, place, chapter: chapterAt(this.#chapters.all, place) };
+    const { incarnation } = this;
+    return this.#context.isLogged === true
+      ? { incarnation, place, logChapter: this.#logChapters.at(place) }
+      : { incarnation, place, chapter: chapterAt(this.#chapters.all, place) };
   }
 
   #token(place: number): string {

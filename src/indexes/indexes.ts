@@ -254,7 +254,7 @@ export class NodeIndexes implements Indexes {
     };
     return {
       rowCount: state.rowCount,
-      sequence: `${state.at?.place ?? 0}-${database.incarnation}`,
+      sequence: database.sequenceAt(state.at?.place ?? 0),
       rows: (query) =>
         this.#pages<string>({ database }, ask, async (index) => {
           if ((query.skip ?? 0) >= skipCountedMin) await this.#reduced(database, index, undefined);

@@ -86,10 +86,11 @@ export class ReplicatedLog {
   constructor(name: keyof typeof logs, context: LogContext) {
     this.#name = name;
     this.#context = context;
-    const { clock, inbox, settings, transport } = context;
+    const { clock, inbox, random, settings, transport } = context;
     this.commands = new CommandLog({
       group: () => this.group,
       clock,
+      random,
       tickMs: settings?.tickMs ?? groupDefaults.tickMs,
       onWrite: () => transport.noteWrite(),
     });

@@ -28,6 +28,16 @@ test('a token says where its reader is in the feeds of several replicas, and eac
   expect(resumeFrom(named, { incarnation: there, place: 50 })).toBe(40);
 });
 
+test('the chapter of a log belongs to the place before it, and stands where earlier releases pass over it', () => {
+  const named = [
+    { incarnation: here, place: 42, logChapter: 'a1' },
+    { incarnation: there, place: 40, logChapter: 'c2' },
+  ];
+  const token = formatPosition(named[0]!, named.slice(1));
+  expect(token).toBe(`42-${here}~ca1~40-${there}~cc2`);
+  expect(namedPositions(parsePosition(token))).toEqual(named);
+});
+
 test.each([
   ['of a replica that is not named', { incarnation: 'c3d0'.repeat(4), place: 50 }],
   ['past the end of the feed, as after a restored backup', { incarnation: here, place: 41 }],

@@ -13,6 +13,9 @@
  * This says: "42 here, and a reader that has come this far has also seen the first 40 changes of one replica and 17 of another".
  * A client that changes to another node goes on from that node's own place. These tokens also name the chapter of the feed in
  * which a place was given, as `42-5f1c…_a1b2c3d4`: see chapters.ts.
+ *
+ * The chapter of a feed that a log writes is a part of its own, as in `42-5f1c…~ca1b2c3d4`. Releases before 0.5.0 pass over that part,
+ * and go on at the place. They would take a chapter behind `_` for a foreign one.
  */
 
 import { type Chapter, isWithin } from './chapters.ts';
@@ -23,6 +26,8 @@ export interface Position {
   readonly place: number;
   /** Undefined in feeds without chapters. */
   readonly chapter?: string | undefined;
+  /** In place of `chapter`, in a feed that a log writes: see database/feed/log-chapters.ts. */
+  readonly logChapter?: string | undefined;
 }
 
 export type PositionToken =
@@ -37,8 +42,9 @@ export type PositionToken =
   | { readonly kind: 'malformed' };
 
 const TOKEN = /^"?(\d{1,15})(?:-([0-9a-zA-Z_.=~-]{1,1024}))?"?$/;
-/** Incarnation, and chapter. */
-const FEED = /^([0-9a-f]{16}(?:\.[0-9a-f]{1,13})?)(?:_([0-9a-f]{1,16}))?$/;
+/** Incarnation, chapter, and the chapter of a log. */
+const FEED = /^([0-9a-f]{16}(?:\.[0-9a-f]{1,13})?)(?:_([0-9a-f]{1,16}))?(?:~c([0-9a-f]{1,16}))?$/;
+const BETWEEN_FEEDS = /~(?!c[0-9a-f])/;
 const OTHER = /^(\d{1,15})-(.+)$/;
 
 /** More than the nodes of a cluster, and few enough that a token stays a short text. */
@@ -48,8 +54,8 @@ export function formatPosition(position: Position, others: readonly Position[] =
   return [position, ...others].map(formatPlace).join('~');
 }
 
-function formatPlace({ chapter, incarnation, place }: Position): string {
-  return chapter === undefined ? `${place}-${incarnation}` : `${place}-${incarnation}_${chapter}`;
+function formatPlace({ chapter, incarnation, logChapter, place }: Position): string {
+  return `${place}-${incarnation}${chapter ? `_${chapter}` : ''}${logChapter ? `~c${logChapter}` : ''}`;
 }
 
 /** Reads `since`: a token of any origin, `0`, `now`, or nothing. */
@@ -58,7 +64,7 @@ export function parsePosition(text: string): PositionToken {
   if (text === '' || text === '0') return { kind: 'beginning' };
   const match = TOKEN.exec(text);
   if (match === null) return { kind: 'malformed' };
-  const [feed = '', ...rest] = (match[2] ?? '').split('~');
+  const [feed = '', ...rest] = (match[2] ?? '').split(BETWEEN_FEEDS);
   const others = rest.slice(0, otherPositionsMax).flatMap((part): Position[] => {
     const [, place, named = ''] = OTHER.exec(part) ?? [];
     const position = positionIn(named, Number(place));
@@ -70,8 +76,9 @@ export function parsePosition(text: string): PositionToken {
 
 /** Undefined for a feed of another product. */
 function positionIn(feed: string, place: number): Position | undefined {
-  const [, incarnation, chapter] = FEED.exec(feed) ?? [];
-  return incarnation === undefined ? undefined : { place, incarnation, ...(chapter && { chapter }) };
+  const [, incarnation, chapter, logChapter] = FEED.exec(feed) ?? [];
+  if (incarnation === undefined) return undefined;
+  return { place, incarnation, ...(chapter && { chapter }), ...(logChapter && { logChapter }) };
 }
 
 /** All places that a token names in feeds of this kind. A token from another product names none. */

@@ -29,6 +29,7 @@
  *     p purge-sequence           purge record
  *     z                          the last compaction that ended here: see database/storage/compaction.ts
  *     e                          chapters of the changes feed: see database/feed/feed-chapters.ts (JSON)
+ *     u                          chapters that a log has named: see database/feed/log-chapters.ts (JSON)
  *     o sequence                 a document in conflict, at its latest change: see database/conflicts/conflict-list.ts
  *     x sequence                 a document with one live side beside a deletion: see there, too
  *     v                          documents that left the feed without a change: see database/feed/vanished.ts (JSON)
@@ -84,6 +85,7 @@ export const keyKinds = {
   purge: 0x70,
   compacted: 0x7a,
   chapters: 0x65,
+  logChapters: 0x75,
   conflict: 0x6f,
   contested: 0x78,
   vanished: 0x76,

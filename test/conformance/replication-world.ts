@@ -77,6 +77,7 @@ export interface World {
       readonly peers?: Readonly<Record<string, string>>;
       readonly region?: string;
       readonly join?: string;
+      readonly copy?: 'moved';
     },
   ): Promise<TercetNode>;
   directory(): Promise<string>;

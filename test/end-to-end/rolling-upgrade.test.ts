@@ -136,6 +136,24 @@ async function expectNothingLost(nodes: readonly TestNode[], writers: readonly W
   await Promise.all(checks);
 }
 
+/** The replicas of a log count alike, so a feed goes on at each of them from the place that another one has given. */
+async function expectSequencesUsable(nodes: readonly TestNode[], database: string, step: string) {
+  for (const giver of nodes) {
+    const since = String((await untilStatus(200, 'GET', `${giver.url}/${database}`)).json.update_seq);
+    for (const { name, url } of nodes) {
+      const placeReached = async () => {
+        const { json } = await untilStatus(200, 'GET', `${url}/${database}/_changes?limit=1&since=${since}`);
+        return Number.parseInt(String(json.last_seq), 10);
+      };
+      // A replica that has not reached the place yet may begin again.
+      const message = `the place in ${database} at ${name} after ${since} of ${giver.name} ${step}`;
+      await expect
+        .poll(placeReached, { message, timeout: catchUpMsMax })
+        .toBeGreaterThanOrEqual(Number.parseInt(since, 10));
+    }
+  }
+}
+
 /** The leaves and the winner of each document in the node's own replica, by id. */
 async function documentsAt({ url }: TestNode, database: string) {
   const query = 'style=all_docs&include_docs=true&attachments=true&consistency=eventual';
@@ -223,6 +241,8 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   const expectWorking = async (step: string) => {
     await untilEachWrites(writers, step);
     await expectNothingLost(nodes, writers, step);
+    await expectSequencesUsable(nodes, 'single-leader', step);
+    await expectSequencesUsable([n1, n2], 'multi-leader', step);
   };
   const upgrade = async (node: TestNode) => {
     expect(await node.stop()).toBe(0);

@@ -2,9 +2,9 @@
  * The chapters of one replica's feed (replication/chapters.ts). Each run of the node begins a new one, in the batch with
  * its first change.
  *
- * The tokens of a database that is written by a log name no chapters, because its replicas count alike and begin their runs at
- * different places. But each chapter also has the time at which its run began. So any replica can tell that it gave a place
- * only after a reader had been there, as it does when all directories of a group were put back.
+ * The tokens of a database that is written by a log name other chapters (log-chapters.ts), because its replicas count alike and begin
+ * their runs at different places. The visits of devices name none there. But each chapter also has the time at which its run began.
+ * So any replica can tell that it gave a place only after a device had been there.
  */
 
 import { type Chapter, chapterAt, withChapter } from '../../replication/chapters.ts';

@@ -110,6 +110,7 @@ const dispensable: ReadonlySet<number | undefined> = new Set([
   keyKinds.purge,
   keyKinds.compacted,
   keyKinds.chapters,
+  keyKinds.logChapters,
   keyKinds.formerFeeds,
   keyKinds.conflict,
   keyKinds.contested,

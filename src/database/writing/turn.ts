@@ -25,6 +25,7 @@ import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds, keyName } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import { conflictKey, listed } from '../conflicts/conflict-list.ts';
+import { LogChapters } from '../feed/log-chapters.ts';
 import { readVanished, withVanished } from '../feed/vanished.ts';
 import { TurnGraves } from '../leaderless/graves.ts';
 import type { LeaderlessCounters, LeaderlessResult, LeaderlessTurn } from '../leaderless/leaderless-turn.ts';
@@ -64,6 +65,8 @@ export interface Counters {
   readonly areConflictsListed?: boolean | undefined;
   /** The last entry of a group's log that changed this database. Absent when no log writes the content. */
   readonly lastEntry?: number | undefined;
+  /** The present chapter of a feed that a log writes; see log-chapters.ts. */
+  readonly logChapter?: string | undefined;
   /** Absent in databases that were never leaderless. */
   readonly leaderless?: LeaderlessCounters | undefined;
   /** The time of the highest stamp made or seen, for a database that is neither leaderless nor written by a log. */
@@ -156,6 +159,9 @@ export class Turn {
   #purgeSequence: number;
   #supersededBytes: number;
   #lastEntry: number | undefined;
+  #logChapter: string | undefined;
+  /** Undefined unless this turn has begun a chapter. */
+  #logChapters: LogChapters | undefined;
   #seen: StampTime | undefined;
   #bytes = 0;
   #cost = 0;
@@ -172,6 +178,7 @@ export class Turn {
     this.#purgeSequence = context.counters.purgeSequence;
     this.#supersededBytes = context.counters.supersededBytes;
     this.#lastEntry = context.counters.lastEntry;
+    this.#logChapter = context.counters.logChapter;
     this.#seen = context.counters.seen;
   }
 
@@ -425,6 +432,15 @@ export class Turn {
     return true;
   }
 
+  /** Gives the next places of the feed to this chapter of the log. */
+  enterChapter(name: string): void {
+    if (name === this.#logChapter) return;
+    const before = this.#logChapters ?? LogChapters.read(this.#context, this.#logChapter);
+    this.#logChapters = before.with({ name, after: this.#lastSequence });
+    this.#logChapter = name;
+    this.#mutations += 1;
+  }
+
   /** Resets the counter of superseded bytes, because a compaction is deleting them. */
   countSupersededAnew(): void {
     this.#mutations += 1;
@@ -459,6 +475,7 @@ export class Turn {
     for (const [id, head] of this.#heads) this.#finishHead(id, head, tally, operations);
     for (const id of this.#rewritten) this.#finishRewritten(id, operations);
     this.#tellVanished(operations);
+    if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
     const leaderless = this.leaderless?.finish(operations);
     const { areConflictsCounted, areConflictsListed, bodyBytes, documents, openConflicts, tombstones } =
       tally.counters();
@@ -475,6 +492,7 @@ export class Turn {
       areConflictsCounted,
       areConflictsListed,
       lastEntry: this.#lastEntry,
+      logChapter: this.#logChapter,
       leaderless: leaderless?.counters ?? this.#finishFormer(operations),
       seen: this.#seen,
       hasMarks: this.#hasMarks ?? this.#context.counters.hasMarks,

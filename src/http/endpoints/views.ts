@@ -81,7 +81,7 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
       waiting_commit: false,
       waiting_clients: running.reduce((sum, { waiting }) => sum + waiting, 0),
       updater_running: running.length > 0,
-      update_seq: `${place}-${database.incarnation}`,
+      update_seq: database.sequenceAt(place),
       purge_seq: (await database.info()).purgeSequence,
       sizes: { file: bytes, active: bytes, external: bytes },
       signature: createHash('md5')

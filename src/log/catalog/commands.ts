@@ -50,6 +50,12 @@ interface NamedTwice {
   readonly identity?: string;
 }
 
+/** A command that may give places in the feed. */
+interface OfFeed extends NamedTwice {
+  /** The chapter that begins or goes on with this command; see chapter-names.ts. A release that does not know it ignores it. */
+  readonly chapter?: string;
+}
+
 /** A step of a database's switch to another strategy. */
 export interface SwitchEntry {
   readonly kind: 'switch';
@@ -91,7 +97,7 @@ export type Command =
       readonly database: DatabaseRef;
       readonly change: Partial<DatabaseSettings>;
     }
-  | (NamedTwice & {
+  | (OfFeed & {
       readonly kind: 'write';
       readonly database: DatabaseRef;
       readonly revisions: readonly LoggedRevision[];
@@ -113,7 +119,7 @@ export type Command =
       /** Undefined: the write deletes the document. */
       readonly body: Uint8Array | undefined;
     })
-  | (NamedTwice & {
+  | (OfFeed & {
       readonly kind: 'purge';
       readonly database: DatabaseRef;
       readonly request: readonly (readonly [id: string, revisions: readonly string[]])[];
@@ -147,6 +153,7 @@ export function encodeCommandInTurns(command: Command): Uint8Array | Promise<Uin
 function piecesOfCommand(command: Command): readonly Uint8Array[] {
   const isOrdinary =
     command.kind === 'write' &&
+    command.chapter === undefined &&
     command.isTransaction !== true &&
     command.revisionsLimit === undefined &&
     command.forgetsBranches !== true;

@@ -201,6 +201,7 @@ function arrivalOf(logged: LoggedRevision): ReplicatedRevision {
 }
 
 function applyCommand(turn: Turn, command: TurnCommand, { inTurn }: Database): void {
+  if ('chapter' in command) turn.enterChapter(command.chapter);
   switch (command.kind) {
     case 'write': {
       const usual = inTurn.settings();

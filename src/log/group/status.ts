@@ -13,6 +13,7 @@ import type { Removal } from './removal.ts';
 export interface GroupStanding {
   /** The name of the leader, if known. */
   readonly leader: string | undefined;
+  readonly term: number;
   /** See {@link GroupStatus.leaderReady}. */
   readonly leaderReady: boolean;
   /**
@@ -94,12 +95,13 @@ export function standingOf(
   { visible, removal }: { readonly visible: LogPosition; readonly removal: Removed },
 ): GroupStanding {
   if (source === undefined) {
-    return { leader: undefined, leaderReady: false, visible, removal: undefined };
+    return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
   }
   const { raft } = source;
   const leader = leaderKnownTo(raft);
   return {
     leader: leader === undefined ? undefined : nameOf(leader),
+    term: raft.term,
     leaderReady: isLeaderReady(source),
     visible,
     removal: leader === undefined ? removal() : undefined,

@@ -59,7 +59,7 @@ const alwaysScanned = [keyKinds.blob, keyKinds.bucket, keyKinds.local, keyKinds.
 const singleKinds = {
   whole: [],
   settings: [keyKinds.settings],
-  changes: [keyKinds.counters, keyKinds.settings],
+  changes: [keyKinds.counters, keyKinds.logChapters, keyKinds.settings],
 } as const;
 
 export interface StateSourceContext {

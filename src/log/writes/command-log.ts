@@ -3,12 +3,13 @@
 import type { AckSettings } from '../../database/model.ts';
 import type { WriteOptions } from '../../database/writing/writes.ts';
 import { failure } from '../../errors.ts';
-import type { Clock } from '../../runtime/ports.ts';
+import type { Clock, Random } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';
 import { type Command, encodeCommandInTurns } from '../catalog/commands.ts';
 import type { Group, ProposalResult } from '../group/group.ts';
 import { nameOf } from '../group/node-id.ts';
 import type { AckPolicy, AckRule } from '../group/raft/ack-policy.ts';
+import { ChapterNames } from './chapter-names.ts';
 import { mustHaveFollowers } from './enough-followers.ts';
 
 /** The ack settings for changes of the catalog and for recovered writes, whatever the policy of the database. */
@@ -61,6 +62,7 @@ type Acknowledged = Extract<ProposalResult, { kind: 'acknowledged' }>;
 export interface CommandLogContext {
   readonly group: () => Group;
   readonly clock: Clock;
+  readonly random: Random;
   readonly tickMs: number;
   /** Called for each write that goes into the log. */
   readonly onWrite?: () => void;
@@ -73,9 +75,11 @@ const smallBytesMax = 65_536;
 export class CommandLog {
   readonly #context: CommandLogContext;
   readonly #large = new Room(largeBytesMax);
+  readonly #chapters: ChapterNames;
 
   constructor(context: CommandLogContext) {
     this.#context = context;
+    this.#chapters = new ChapterNames(context);
   }
 
   get isLeading(): boolean {
@@ -138,14 +142,15 @@ export class CommandLog {
     const rule = this.#rule(settings, options);
     this.#context.onWrite?.();
     const startedAt = clock.monotonic();
-    const encoding = commands.map(encodeCommandInTurns);
+    const { term } = group.standing();
+    const named = this.#chapters.name(commands, term);
+    const encoding = named.commands.map(encodeCommandInTurns);
     let encoded: readonly Uint8Array[];
     if (encoding.every(isEncoded)) encoded = encoding;
     else {
-      const { term } = group.status();
       encoded = await Promise.all(encoding);
       // The check of these commands is void when another node led in the meantime.
-      if (group.status().term !== term)
+      if (group.standing().term !== term)
         return { isBegun: false, applied: Promise.resolve(), failed: notLeading(group.standing().leader) };
     }
     const results = await Promise.all(encoded.map((data) => group.propose(data, rule)));
@@ -155,6 +160,7 @@ export class CommandLog {
       (result) => result.kind !== 'acknowledged' || result.outcome === 'timed_out',
     );
     if (unsettled !== undefined) return { isBegun, applied, failed: this.#failure(unsettled, isBegun) };
+    named.logged();
     const last = results.at(-1) as Acknowledged;
     options.onReceipt?.({
       met: results.every((result) => result.kind === 'acknowledged' && result.outcome === 'met'),

@@ -141,5 +141,9 @@ function continues({ after, reach }: Batch<unknown>, received: Reach | undefined
 
 /** Only the source can compare places of different chapters. */
 function countAlike(one: Position, other: Position): boolean {
-  return one.incarnation === other.incarnation && one.chapter === other.chapter;
+  return (
+    one.incarnation === other.incarnation &&
+    one.chapter === other.chapter &&
+    one.logChapter === other.logChapter
+  );
 }

@@ -1,0 +1,60 @@
+/**
+ * The chapters of a feed that a log writes (replication/chapters.ts). All replicas of such a feed give the same tokens, so the chapters
+ * come by the log: each term of a leader has a random name, and a replica begins a chapter at the first entry with a new name
+ * (log/writes/chapter-names.ts).
+ *
+ * Releases before 0.5.0 pass over these names, and give tokens without them. So a replica refuses a place only if it knows better:
+ *
+ * 1. A token without a chapter counts, and so does a place that this replica has from before its first chapter.
+ * 2. The record of the chapters counts only while the counters name the present one. An earlier release drops that name with its
+ *    first write, and so leaves no list that lacks the later chapters.
+ */
+
+import { type Chapter, chapterAt, isWithin, withChapter } from '../../replication/chapters.ts';
+import type { Position } from '../../replication/position.ts';
+import { unlessLost } from '../../store/changed-on-disk.ts';
+import { keyKinds } from '../../store/keys.ts';
+import type { Operation } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
+
+type Records = Pick<DatabaseContext, 'keys' | 'store'>;
+
+export class LogChapters {
+  readonly #all: readonly Chapter[];
+
+  private constructor(all: readonly Chapter[]) {
+    this.#all = all;
+  }
+
+  /** @param present the chapter that the counters name */
+  static read({ keys, store }: Records, present: string | undefined): LogChapters {
+    if (present === undefined) return new LogChapters([]);
+    const record = unlessLost(() => store.get(keys.single(keyKinds.logChapters)));
+    // If the disk has lost the record, the readers of earlier chapters begin again.
+    return new LogChapters(
+      record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }],
+    );
+  }
+
+  with(begun: Chapter): LogChapters {
+    return new LogChapters(withChapter(this.#all, begun));
+  }
+
+  operation({ keys }: Records): Operation {
+    return {
+      kind: 'put',
+      key: keys.single(keyKinds.logChapters),
+      value: Buffer.from(JSON.stringify(this.#all)),
+    };
+  }
+
+  at(place: number): string | undefined {
+    return chapterAt(this.#all, place);
+  }
+
+  /** Whether the feed has given this place to another change than the one that its reader saw. */
+  hasRewritten({ logChapter: chapter, place }: Position): boolean {
+    if (chapter === undefined || this.at(place) === undefined) return false;
+    return !isWithin(this.#all, { chapter, place }, place);
+  }
+}
