@@ -6,6 +6,7 @@ import { json } from 'node:stream/consumers';
 import { nodeUrl, type Peer } from '../config.ts';
 import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
 import type { Trust } from '../runtime/certificates.ts';
+import { lookup } from '../runtime/name-lookups.ts';
 
 const waitMs = 1_000;
 const attemptsMax = 8;
@@ -83,6 +84,7 @@ function ask(url: string, headers: Readonly<Record<string, string>>, trust: Trus
       ...trust(),
       headers: { ...headers, accept: 'application/json' },
       agent: false,
+      lookup,
     });
     const timer = setTimeout(() => request.destroy(), waitMs);
     const end = (value?: unknown) => {

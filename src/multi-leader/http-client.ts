@@ -13,6 +13,7 @@ import { pipeline } from 'node:stream/promises';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
+import { lookup } from '../runtime/name-lookups.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import { badReply, ContentFault, EndpointFault } from './endpoint.ts';
 import { movedDatabase, pathIn, redirectStatuses } from './redirects.ts';
@@ -85,7 +86,12 @@ export class HttpClient {
   #base: URL;
 
   constructor(address: RemoteAddress, options: HttpClientOptions) {
-    const settings = { keepAlive: true, maxSockets: options.connectionsMax, scheduling: 'lifo' } as const;
+    const settings = {
+      keepAlive: true,
+      maxSockets: options.connectionsMax,
+      scheduling: 'lifo',
+      lookup,
+    } as const;
     this.#address = address;
     this.#base = new URL(address.url);
     this.#idleMs = options.idleMs;

@@ -5,6 +5,7 @@ import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemTrust, type Trust } from '../runtime/certificates.ts';
+import { lookup } from '../runtime/name-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import {
@@ -60,6 +61,7 @@ function offer(
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
     ...trust(),
     agent: false,
+    lookup,
     headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [proofHeader]: proof },
   });
   let isSettled = false;

@@ -116,6 +116,7 @@ export class PeerLink {
   readonly #awaitingDial: ((state: DialledState) => void)[] = [];
   #state: LinkState = { kind: 'down', reason: 'not started', isRefused: false };
   #stream: PeerStream | undefined;
+  #address: string | undefined;
   #lastId = 0;
   #failures = 0;
   /** The address that the peer reports. Undefined: it has not reported one. */
@@ -132,6 +133,11 @@ export class PeerLink {
 
   get url(): string {
     return this.#options.peer.url;
+  }
+
+  /** The IP address at which the last stream has reached the peer. */
+  get address(): string | undefined {
+    return this.#address;
   }
 
   get state(): LinkState {
@@ -235,6 +241,7 @@ export class PeerLink {
       onClosed: (reason) => this.#onStreamClosed(reason),
     });
     this.#stream = stream;
+    this.#address = socket.remoteAddress;
     this.#loggedReason = undefined;
     log.info({ peer: peer.name, url: peer.url }, 'linked to a peer');
     stream.start(head);

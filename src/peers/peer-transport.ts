@@ -126,16 +126,14 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
   });
   const pulse = new Pulse({
     ...options,
-    dials: () => [...links].filter(([, { state }]) => state.kind === 'up').map(pulseDial),
+    dials: () => [...links].filter(([, { state }]) => state.kind === 'up').flatMap(pulseDial),
   });
-  function pulseDial([peer, { url }]: readonly [string, PeerLink]): PulseDial {
+  function pulseDial([peer, { address, url }]: readonly [string, PeerLink]): readonly PulseDial[] {
+    if (address === undefined) return [];
     const target = targetOf({ from: options.self, to: peer, cluster: options.cluster, process });
     const proof = options.prover.prove({ method: 'GET', target });
-    return {
-      peer,
-      url: url + target,
-      headers: { Connection: 'Upgrade', Upgrade: pulseVersion, [proofHeader]: proof },
-    };
+    const headers = { Connection: 'Upgrade', Upgrade: pulseVersion, [proofHeader]: proof };
+    return [{ peer, url: url + target, address, headers }];
   }
   async function leave(link: PeerLink): Promise<void> {
     const left = link.close();

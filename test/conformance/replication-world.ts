@@ -78,6 +78,8 @@ export interface World {
       readonly region?: string;
       readonly join?: string;
       readonly copy?: 'moved';
+      readonly secret?: string;
+      readonly admins?: Readonly<Record<string, string>>;
     },
   ): Promise<TercetNode>;
   directory(): Promise<string>;

@@ -33,6 +33,7 @@ import { formatOnBehalfOf, onBehalfOfHeader } from '../../access/on-behalf-of.ts
 import { switched } from '../../database/gate.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { systemTrust, type Trust } from '../../runtime/certificates.ts';
+import { lookup } from '../../runtime/name-lookups.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { formatPath } from '../input/path.ts';
 import { hasBody, isReadOnce } from './body.ts';
@@ -109,7 +110,7 @@ interface Waiting {
 }
 
 export function createForwarder(trust: Trust = systemTrust): Forwarder {
-  const settings = { keepAlive: true, scheduling: 'lifo' } as const;
+  const settings = { keepAlive: true, scheduling: 'lifo', lookup } as const;
   const agents = { http: new HttpAgent(settings), https: new HttpsAgent(settings) };
   const watches = new Map<LeaderServices, LeaderWatch>();
   const watchOf = (leadership: LeaderServices): LeaderWatch => {

@@ -2,8 +2,9 @@
 
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import { trusting } from '../../runtime/certificates.ts';
+import { lookupBy } from '../../runtime/name-lookups.ts';
 import { answerQuestions } from '../../runtime/thread-port.ts';
 import { orderMs, type PulseDial, type PulseOrder, pulseMs } from './pulse.ts';
 
@@ -24,11 +25,12 @@ answerQuestions<PulseOrder>(({ authorities, dials }) => {
     if (!sockets.has(dial.peer) && orderedAtMs >= (nextDialAtMs.get(dial.peer) ?? 0)) open(dial, authorities);
 }, String);
 
-function open({ headers, peer, url }: PulseDial, authorities: Uint8Array | undefined): void {
+function open({ address, headers, peer, url }: PulseDial, authorities: Uint8Array | undefined): void {
   nextDialAtMs.set(peer, orderedAtMs + connectMsMax);
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, {
     ...(authorities && { secureContext: trusting('--tls-ca', Buffer.from(authorities)) }),
     agent: false,
+    lookup: lookupBy(async () => [{ address, family: isIP(address) }]),
     headers,
     timeout: connectMsMax,
   });

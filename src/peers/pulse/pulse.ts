@@ -22,6 +22,8 @@ const busyWritesMin = 10;
 export interface PulseDial {
   readonly peer: string;
   readonly url: string;
+  /** The IP address at which the stream has reached the peer. Lookups of the thread would escape the limits of name-lookups.ts. */
+  readonly address: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
