@@ -46,7 +46,8 @@ export function isWithin(
   { chapter, place }: Pick<Position, 'chapter' | 'place'>,
   end: number,
 ): boolean {
-  const at = chapter === undefined ? -1 : chapters.findIndex(({ name }) => name === chapter);
+  // The chapter of a log's leader comes again when a database switches its strategy and back within one term.
+  const at = chapter === undefined ? -1 : chapters.findLastIndex(({ name }) => name === chapter);
   if (at === -1 && chapter !== undefined) return false;
   return place <= (chapters[at + 1]?.after ?? end);
 }

@@ -50,6 +50,7 @@ async function idsSince({ databases }: TestReplica, since: string): Promise<stri
 it.each([
   ['of another history', '1122', '1133', ['xyz', 'yz', 'wxyz', 'wxyz']],
   ['of a chapter that has ended earlier here', '1111', '1133', ['xyz', 'yz', 'wxyz', 'wxyz']],
+  ['of a chapter that has come again after a switch', '1211', '1211', ['xyz', 'yz', 'z', '']],
   ['of a replica that knows no chapters', '----', '1122', ['xyz', 'yz', 'z', '']],
   ['at a replica that knows no chapters', '1122', '----', ['xyz', 'yz', 'z', '']],
   ['at a replica that was upgraded within a chapter', '1222', '---2', ['xyz', 'yz', 'z', '']],
