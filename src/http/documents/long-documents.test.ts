@@ -5,7 +5,11 @@ import type { Exchange } from '../exchange/exchange.ts';
 import { longBody } from './long-documents.ts';
 
 const depthMax = 20;
-const exchange = { request: { headers: {} }, services: { http: { limits: { jsonDepthMax: depthMax } } } };
+const exchange = {
+  request: { headers: {} },
+  contentLimits: {},
+  services: { http: { limits: { jsonDepthMax: depthMax } } },
+};
 const bodyOf = (document: object) => longBody(exchange as unknown as Exchange, document);
 const parsed = (document: object) =>
   parseDocument(document, { depthMax, documentIdBytesMax: 100, attachmentNameBytesMax: 100 });

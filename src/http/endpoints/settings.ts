@@ -9,6 +9,7 @@ import { namesInOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { nearest } from '../../nearest-name.ts';
 import type { JsonObject } from '../../services/services.ts';
+import { isLogged } from '../../strategies.ts';
 import { requireSmallDefinition } from '../documents/definitions.ts';
 import { revisionParameter } from '../documents/document-input.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
@@ -25,11 +26,14 @@ import { catchUp } from './sharing.ts';
 
 /** Only managers see invitations. With the digest of a weak secret, a reader could guess it without asking a node. */
 export async function showSecurity(exchange: Exchange, database: Database): Promise<void> {
-  // People change a shared database's `_security` at any time. An admin who writes an old one back would undo a removal, or lock
-  // the maker out. The name decides, because a node that is behind may not know yet that the database is shared.
-  const { cluster, sharing } = exchange.services;
-  // An admin's tool may write any `_security` back. Without a leader no write succeeds, so the answer does not wait for one.
-  const mayWriteBack = exchange.principal.isAdmin && cluster?.status().leader !== undefined;
+  const { cluster, databases, sharing } = exchange.services;
+  // An admin who writes an old `_security` back would undo a removal. Without a leader no write succeeds, so the answer does not
+  // wait for one. The reads of a single-leader database have caught up already.
+  const mayWriteBack =
+    exchange.principal.isAdmin &&
+    cluster?.status().leader !== undefined &&
+    !isLogged(databases.replication(database.name));
+  // Managers edit that of a shared database. The name decides, because a node that is behind may not know yet that it is shared.
   if (mayWriteBack || sharing?.hasSharedForm(database.name) === true) {
     await catchUp(exchange);
     requireDatabaseLevel(exchange, database, 'list');
