@@ -40,6 +40,12 @@ groups:
         for: 30m
         annotations:
           summary: "{{ $labels.database }} has too few copies: start or remove silent nodes, and the cluster adds them"
+      # Raise the time if your restores take longer.
+      - alert: TercetRestoreUnfinished
+        expr: max by (database) (tercet_database_at_risk{risk="restoring"}) == 1
+        for: 1h
+        annotations:
+          summary: "{{ $labels.database }} refuses its users: if no restore is running, run the same restore again"
       # Leave this rule out if you keep single copies on purpose.
       - alert: TercetSingleCopy
         expr: max by (database) (tercet_database_at_risk{risk=~"one_copy|local"}) == 1

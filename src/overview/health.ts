@@ -23,6 +23,7 @@ export function healthReader({ clock, services, transport }: HealthContext): () 
   const counted = sparing({ clock, databases: services.databases }, () => ({
     ...ofDatabases(services),
     ...copiesOf(services),
+    restoring: restoringIn(services),
     counted_at: new Date(clock.now()).toISOString(),
   }));
   let room: Health['room'] = null;
@@ -105,6 +106,14 @@ function copiesOf({ databases, leaderless, owners }: Services): Pick<Health, 'lo
     placements.set(key, { ...counts, ...withDatabase(alike, name), filling });
   }
   return { local, placements: [...placements.values()] };
+}
+
+function restoringIn({ databases }: Services): SomeDatabases {
+  const isMarked = (name: string) => {
+    const database = databases.get(name);
+    return !database.isRetired && !database.isLacking && database.security().tercet_restoring === true;
+  };
+  return databases.names().filter(isMarked).reduce(withDatabase, noDatabases);
 }
 
 function withDatabase({ databases, names }: SomeDatabases, name: string): SomeDatabases {

@@ -64,6 +64,7 @@ test.concurrent('a silent learner holds up the copies of a grown cluster until i
     'n2 votes',
   );
   await untilSaid(context, n1, 1, 'There are too few copies of carts.');
+  await untilSaid(context, n1, 1, 'Start n3, or use "tercet node remove"');
   expect(await risksAt(n1)).toEqual(['carts few_copies']);
 
   await ok(n1.url, 'DELETE', '/_cluster/nodes/n3');
@@ -152,4 +153,18 @@ test.concurrent('a forced leader names the databases that it cannot read', async
 
   await ok(last.url, 'DELETE', '/only');
   await untilSaid(context, last, 0, 'All databases take writes.');
+});
+
+test.concurrent('a database is named until its restore is complete', async (context) => {
+  const { expect } = context;
+  const [n1, n2] = await startThree(context);
+  await ok(n1.url, 'PUT', '/carts?strategy=leaderless');
+  await ok(n1.url, 'PUT', '/ledger?strategy=single-leader');
+  for (const name of ['carts', 'ledger'])
+    await ok(n1.url, 'PUT', `/${name}/_security`, { tercet_restoring: true });
+  await untilSaid(context, n2, 1, 'The restore of carts, ledger is not complete. Users cannot read or write');
+  expect(await risksAt(n2)).toEqual(['carts restoring', 'ledger restoring']);
+
+  for (const name of ['carts', 'ledger']) await ok(n1.url, 'PUT', `/${name}/_security`, {});
+  await untilSaid(context, n2, 0, 'All is well');
 });

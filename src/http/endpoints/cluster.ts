@@ -176,7 +176,7 @@ async function unreadableAfterForce({ services }: Exchange): Promise<object> {
   const { unreachable, unreadable } = shortfalls;
   const shown = ({ databases, names }: typeof unreachable) =>
     databases > names.length ? [...names, `and ${databases - names.length} more`] : names;
-  const remedy = `bring back ${unreachable.missing.join(', ')}, or run "tercet restore --replace" for each unreadable database`;
+  const remedy = `bring back ${unreachable.missing.join(', ')}, or run "tercet restore FILE --database NAME --replace" for each unreadable database`;
   return {
     unreadable: shown(unreachable),
     ...(unreachable.databases > 0 && { remedy }),

@@ -307,7 +307,7 @@ async function ofShortfalls({ watching }: Services): Promise<Family[]> {
   return [
     gauge(
       'databases_at_risk',
-      'Databases that cannot be read or lack copies, by the kind of risk.',
+      'Databases that cannot be read, or lack data or copies, by the kind of risk.',
       ...shortfalls.map(([risk, { databases }]) => ({ labels: { risk }, value: databases })),
     ),
     gauge(

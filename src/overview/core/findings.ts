@@ -103,7 +103,9 @@ const rules = {
   idle: where(({ cluster }) => cluster.kind === null && !cluster.disk),
   unreachable: short('unreachable'),
   unreadable: short('unreadable'),
-  fewCopies: short('few_copies'),
+  restoring: short('restoring'),
+  fewCopies: ({ silent }, { few_copies: databases }) =>
+    databases.databases > 0 && { nodes: namesOf(silent), databases },
   diskLow: where(({ health }) => health?.room && isLow(health.room)),
   lagging: ({ answering, view }) => {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];

@@ -59,10 +59,12 @@ export interface Health {
   /** The number of databases, without those of the system. */
   readonly databases: Readonly<Partial<Record<StrategyName, number>>>;
   readonly needs: readonly CountedNeed[];
-  /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor `local`. */
+  /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the members below. */
   readonly placements?: readonly Placement[];
   /** The databases that this node has outside of the cluster's catalog. */
   readonly local?: SomeDatabases;
+  /** The databases that refuse their users until a restore is complete. */
+  readonly restoring?: SomeDatabases;
 }
 
 /** A number of databases, and the first few of their names. */

@@ -105,15 +105,21 @@ export const korean: Sentences = {
     ],
     unreachable: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 어느 복제본에도 닿지 못합니다.`,
-      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스마다 \`tercet restore --replace\` 명령을 실행하세요.`,
+      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스마다 \`tercet restore FILE --database NAME --replace\` 명령을 실행하세요.`,
     ],
     unreadable: ({ databases, nodes }) => [
       `${databases} 데이터베이스에서 응답하는 복제본이 모자랍니다.`,
       `${nodes ? `${nodes} 노드를 되살리거나, 돌아오지 않을 노드는 \`tercet node remove\` 명령으로 제거하세요.` : '새 소유 노드가 따라잡을 때까지 기다리세요.'} 그동안 \`?r=1\` 옵션으로 복제본 하나를 읽을 수 있지만 오래된 값일 수 있습니다.`,
     ],
-    fewCopies: ({ databases }) => [
+    restoring: ({ databases }) => [
+      `${databases} 데이터베이스의 복원이 끝나지 않았습니다.`,
+      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하려면 `_security`에서 `tercet_restoring` 항목을 지우세요.',
+    ],
+    fewCopies: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 복제본이 모자랍니다.`,
-      '모든 노드가 응답하면 클러스터가 복제본을 추가합니다. 응답 없는 노드를 시작하거나, 돌아오지 않을 노드는 `tercet node remove` 명령으로 제거하세요.',
+      nodes
+        ? `모든 노드가 응답하면 클러스터가 복제본을 추가합니다. ${nodes} 노드를 시작하거나, 돌아오지 않을 노드는 \`tercet node remove\` 명령으로 제거하세요.`
+        : '클러스터가 복제본을 추가하고 있습니다.',
     ],
     diskLow: ({ nodes }) => [
       `${nodes} 노드의 디스크가 거의 찼습니다.`,
@@ -181,6 +187,7 @@ export const korean: Sentences = {
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
   more: (count) => ` 외 ${count}개`,
   noReads: (databases) => `${databases} 데이터베이스를 읽을 수 없습니다.`,
+  closed: (databases) => `사용자는 ${databases} 데이터베이스를 읽거나 쓸 수 없습니다.`,
   singleCopy: {
     one_copy: (databases) =>
       `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch DATABASE leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,

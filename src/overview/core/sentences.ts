@@ -106,15 +106,21 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   unreachable: ({ databases, nodes }) => [
     `No copy of ${databases} is in reach.`,
-    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run \`tercet restore --replace\` for each database.`,
+    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run \`tercet restore FILE --database NAME --replace\` for each database.`,
   ],
   unreadable: ({ databases, nodes }) => [
     `Too few copies of ${databases} answer.`,
     `${nodes ? `Bring back ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.` : 'Wait until the new owners have caught up.'} Until then, a read with \`?r=1\` shows one copy, which may be stale.`,
   ],
-  fewCopies: ({ databases }) => [
+  restoring: ({ databases }) => [
+    `The restore of ${databases} is not complete.`,
+    'Wait if `tercet restore` is running. Otherwise run the same restore again, or abandon it: remove `tercet_restoring` from `_security`.',
+  ],
+  fewCopies: ({ databases, nodes }) => [
     `There are too few copies of ${databases}.`,
-    'The cluster adds them while all its nodes answer. Start silent nodes, or use `tercet node remove` for those that are gone for good.',
+    nodes
+      ? `The cluster adds them when all its nodes answer. Start ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.`
+      : 'The cluster is adding them.',
   ],
   diskLow: ({ nodes }) => [`The disk is almost full on ${nodes}.`, 'Make room, or compact databases.'],
   lagging: (named) => [`${is(named)} behind the leader.`, 'If the lag grows, check disk, load and network.'],
@@ -179,6 +185,7 @@ export const english = {
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
   more: (count: number) => ` and ${count} more`,
   noReads: (databases: string) => `Reads of ${databases} fail.`,
+  closed: (databases: string) => `Users cannot read or write ${databases}.`,
   singleCopy: {
     one_copy: (databases: string) =>
       `One lost disk would destroy ${databases} (n=1): \`tercet switch DATABASE leaderless --set n=2\` adds a copy.`,

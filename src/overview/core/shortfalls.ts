@@ -1,5 +1,5 @@
 /**
- * Finds the databases that cannot be read, or have fewer copies than they should. Status, the console, the metrics and the plan
+ * Finds the databases that cannot be read, lack data, or have too few copies. Status, the console, the metrics and the plan
  * of a forced promotion all ask here, so they agree.
  *
  * The cluster's log brings single-leader and multi-leader databases to every node, so the findings about nodes cover those.
@@ -15,8 +15,9 @@ import { type AnsweringNode, namesOf, type Situation, situationOf } from './situ
  * - `few_copies`: the cluster's voters could hold more of the wanted copies.
  * - `one_copy`: one copy is wanted, although there are more voters.
  * - `local`: the database is on one of several nodes, and not in the cluster's catalog.
+ * - `restoring`: a restore is running or was interrupted, so only admins can use the database.
  */
-type ShortfallKind = 'unreachable' | 'unreadable' | 'few_copies' | 'one_copy' | 'local';
+type ShortfallKind = 'unreachable' | 'unreadable' | 'few_copies' | 'one_copy' | 'local' | 'restoring';
 
 interface Shortfall extends SomeDatabases {
   /** The owners that do not answer for these databases. */
@@ -60,12 +61,16 @@ export function shortfallsOf(situation: Situation): Shortfalls {
     add('few_copies', withFewer(Math.min(wanted, voters), copies(onMembers), placement));
     if (wanted === 1 && voters > 1) add('one_copy', placement);
   }
-  return { ...found, local: voters > 1 ? onOneNode(answering) : none };
+  return {
+    ...found,
+    local: voters > 1 ? onOneNode(answering) : none,
+    restoring: onAnyNode(answering, 'restoring'),
+  };
 }
 
 /** Whether a database is in a state that nobody has asked for. */
-export function hasFault({ few_copies, unreachable, unreadable }: Shortfalls): boolean {
-  return few_copies.databases + unreachable.databases + unreadable.databases > 0;
+export function hasFault({ few_copies, restoring, unreachable, unreadable }: Shortfalls): boolean {
+  return [few_copies, restoring, unreachable, unreadable].some(({ databases }) => databases > 0);
 }
 
 /** `a, b`, or `a, b, c, d, e and 9995 more`. */
@@ -115,6 +120,14 @@ function onOneNode(answering: readonly AnsweringNode[]): Shortfall {
         : { ...none, names: own, databases: databases - names.length + own.length };
     })
     .reduce(joined, none);
+}
+
+/** Several nodes may report one database, and each names only the first few. So a large number is a lower bound. */
+function onAnyNode(answering: readonly AnsweringNode[], kind: 'restoring'): Shortfall {
+  const told = answering.flatMap(({ health }) => health?.[kind] ?? []);
+  const names = [...new Set(told.flatMap((each) => each.names))].sort();
+  const databases = Math.max(names.length, ...told.map((each) => each.databases));
+  return { ...none, databases, names: names.slice(0, namesMax) };
 }
 
 function joined(left: Shortfall, right: Shortfall): Shortfall {

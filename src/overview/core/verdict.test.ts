@@ -122,6 +122,13 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['unreadable', 'bad', { all: placed(['n1', 'n2']), n2: placed(['n1', 'n2'], { filling: carts }) }, 'Wait'],
   ['fewCopies', 'warn', { all: placed(['n1'], { r: 1, wanted: 3 }) }, 'too few copies of carts and 899 more'],
   ['fewCopies', 'warn', { all: placed(names), n3: placed(names, { filling: carts }) }, 'carts and 899 more'],
+  [
+    'fewCopies',
+    'warn',
+    { all: placed(['n1'], { r: 1, wanted: 3 }) },
+    `${writes} The cluster is adding them.`,
+  ],
+  ['restoring', 'bad', { all: { health: { restoring: carts } } }, 'cannot read or write carts and 899 more.'],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],

@@ -41,7 +41,11 @@ export function verdictOf(overview: Overview | undefined, words: Sentences, time
   const shortfalls = shortfallsOf(situation);
   const findings = findingsOf(situation, shortfalls);
   const [first, ...others] = findings.map((finding) => adviceOf(finding, words, timeBefore));
-  const limits = [...limitsOf(situation, words), ...failingReadsOf(shortfalls, words)];
+  const limits = [
+    ...limitsOf(situation, words),
+    ...failingReadsOf(shortfalls, words),
+    ...closedOf(shortfalls, words),
+  ];
   if (first === undefined && limits.length === 0) {
     const what = words.well(situation.answering.length, situation.view.node);
     const [effect, action] = [freedomOf(situation, words), singleCopiesOf(shortfalls, words)];
@@ -87,6 +91,10 @@ function failingReadsOf({ unreachable, unreadable }: Shortfalls, words: Sentence
   const names = [...unreachable.names, ...unreadable.names];
   const databases = unreachable.databases + unreadable.databases;
   return databases === 0 ? [] : [words.noReads(listed({ databases, names }, words.more))];
+}
+
+function closedOf({ restoring }: Shortfalls, words: Sentences): readonly string[] {
+  return restoring.databases === 0 ? [] : [words.closed(listed(restoring, words.more))];
 }
 
 /** A single copy that somebody has asked for is no fault, but the operator should know of it. */
