@@ -26,7 +26,7 @@ const restoreFlags = {
   },
   overwrite: { help: 'With --document: write its content over changes that were made since.' },
   replace: {
-    help: 'With --database: delete its documents first. Its rights stay, and devices keep newer documents aside.',
+    help: 'With --database: set its documents and settings back to the backup. Its rights stay, and no device drops a newer document.',
   },
   revive: { help: 'Bring back documents that were deleted since.' },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
@@ -35,7 +35,9 @@ const restoreFlags = {
 
 const story = `Puts a file of "tercet backup" into a running cluster. The file is checked first. Missing databases are made, with their settings.
 Documents are joined into databases that exist: newer revisions there stay, and restoring twice changes nothing. "-" is standard
-input.`;
+input.
+
+Exits with 0 when all is restored, with 1 when a node fails or refuses documents, and with 2 for a wrong command or a damaged file.`;
 
 const closing = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet restore tercet.backup --database calendar --as calendar-of-monday

@@ -5,18 +5,20 @@
  *     is in use, or is replaced                    the rights that it has now
  *     is missing, or empty and closed              those of the backup
  *     is a copy (`--as`) of a shared database      no people, because it would appear in their apps
+ *     is a copy outside of its template            no people, because neither rule nor quota would hold them
  *
  * Users stay out of a database that gets rights, until it has all its documents.
  */
 
 import { isDeepStrictEqual } from 'node:util';
 import { OptionsError } from '../config.ts';
-import { templatesDatabase } from '../database/databases.ts';
+import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
 import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
+import { leavesTemplate } from './restored-replication.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const callMsMax = 120_000;
@@ -51,8 +53,10 @@ export class RestoredRights {
     this.#name = name;
     this.#isWhole = ids === undefined;
     this.#backedUp = withoutMark(settings.security ?? adminsOnly);
-    this.#kind = name !== settings.database && hasManagers(this.#backedUp) ? 'closed' : 'given';
-    this.#security = this.#kind === 'closed' ? closedCopy : this.#backedUp;
+    const isShared = hasManagers(this.#backedUp);
+    const isClosed = name !== settings.database && (isShared || leavesTemplate(settings.database, name));
+    this.#kind = isClosed ? 'closed' : 'given';
+    this.#security = !isClosed ? this.#backedUp : isShared ? closedCopy : adminsOnly;
   }
 
   get outcome(): RightsOutcome {
@@ -84,9 +88,11 @@ export class RestoredRights {
   }
 
   async #give(): Promise<void> {
-    this.#isMarked = this.#isWhole && !isDeepStrictEqual(this.#security, adminsOnly);
+    // The mark also tells backups and status of an unfinished database. A system database without rights has to stay in service.
+    const isUsual = isDeepStrictEqual(this.#security, adminsOnly);
+    this.#isMarked = this.#isWhole && !(isUsual && isSystemDatabase(this.#name));
     if (this.#isMarked) await this.#put({ ...this.#security, tercet_restoring: true });
-    else if (!isDeepStrictEqual(this.#security, adminsOnly)) await this.#put(this.#security);
+    else if (!isUsual) await this.#put(this.#security);
   }
 
   /** Leaves a database in use as it is. One with the mark got its rights from a restore that was interrupted. */

@@ -19,7 +19,7 @@ import {
   type LeafDetails,
   readBackedUp,
 } from './restored-documents.ts';
-import { grownReplication } from './restored-replicas.ts';
+import { changedSettings, grownReplication, leavesTemplate, withoutMerges } from './restored-replication.ts';
 import { RestoredRights } from './restored-rights.ts';
 import type { RightsReport } from './rights-report.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
@@ -231,10 +231,13 @@ interface Made {
 
 /** Makes the database with its settings, unless it exists. */
 async function make(node: RunningNode, options: RestoringOptions): Promise<Made> {
-  const { ids, name, replaces, rightsReport, settings } = options;
+  const { ids, name, progress, replaces, rightsReport, settings } = options;
   const path = `/${encodeURIComponent(name)}`;
   const { revs_limit, purged_infos_limit } = settings;
-  const { owners: _, strategy, ...counts } = await grownReplication(node, settings);
+  const isOutside = leavesTemplate(settings.database, name);
+  const grown = await grownReplication(node, settings);
+  const replication = isOutside ? withoutMerges(grown) : grown;
+  const { owners: _, strategy, ...counts } = replication;
   const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, JSON.stringify(value));
   const notes: string[] = [];
   const create = (wished: object) =>
@@ -245,6 +248,10 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
         throw error;
       },
     );
+  // The next run could not tell this, once the database is deleted.
+  const changed = replaces ? await changedSettings(node, path, replication) : undefined;
+  if (changed !== undefined)
+    progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
   const rights = new RestoredRights(node, options);
   await rights.prepare(replaces);
   let isNew: boolean;
@@ -261,6 +268,10 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
         );
     } else throw error;
   }
+  if (isNew && isOutside)
+    notes.push(
+      `The rule and the quota of the template of ${settings.database} do not apply to it, so it merges no conflicts.`,
+    );
   if (isNew && Number(counts.n) > Number(settings.replication?.n))
     notes.push(`It has n=${counts.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
   // An admin's app may have created a replaced database again, before this command did.

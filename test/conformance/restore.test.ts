@@ -337,6 +337,16 @@ test('a whole restore merges no conflict that the template of private databases 
   expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
   expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
   expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
+
+  // A copy outside of the template has neither its function nor its quota.
+  await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
+  expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
+  expect(await run(restore, to.nodes[0]!, '--database', db, '--as', 'copy')).toEqual({
+    code: 0,
+    text: expect.stringContaining('merges no conflicts'),
+  });
+  expect(await to.must('root', 'GET /copy/tea?conflicts=true')).toMatchObject({ _conflicts: ['2-b'] });
+  expect((await to.must('root', 'GET /copy/_security')).members.names).toEqual([]);
 }, 60_000);
 
 test('a node of an older release is left as it is, and the command names the remedy', async () => {

@@ -198,3 +198,36 @@ test('a restore opens a database although the node shows an older _security', as
   expect((await runOn(file, restore, lagging, '--database', 'lagging', '--as', 'opened')).code).toBe(0);
   expect(await world.must('root', 'GET /opened/_security')).toEqual(security);
 }, 60_000);
+
+test('a backup does not pass for whole while a restore has not ended', async () => {
+  await world.must('root', 'PUT /halfway');
+  await world.must('root', 'PUT /halfway/a', {});
+  await backUp();
+  // The first PUT creates the database, and the second one marks it.
+  let puts = 0;
+  const breaking = await wayTo(follower, async (answer, out, method) => {
+    if (method === 'PUT') puts += 1;
+    if (puts >= 2) throw new Error('the network is gone');
+    out.write(await answer.text());
+  });
+  expect((await runOn(file, restore, breaking, '--database', 'halfway', '--replace')).code).toBe(1);
+  expect(await runOn(file, backup, follower)).toMatchObject({
+    code: 3,
+    text: expect.stringContaining('lacks the rest of halfway, whose restore has not ended'),
+  });
+  await restored('--database', 'halfway');
+  await world.must('root', 'GET /halfway/a');
+  await backUp();
+}, 60_000);
+
+test('--replace says which settings it sets back', async () => {
+  await world.must('root', 'PUT /tuned?strategy=multi-leader');
+  await backUp();
+  expect(await restored('--database', 'tuned', '--replace')).not.toContain('settings');
+  await world.must('root', 'DELETE /tuned');
+  await world.must('root', 'PUT /tuned?strategy=single-leader');
+  await world.caughtUp();
+  expect(await restored('--database', 'tuned', '--replace')).toContain(
+    'strategy "multi-leader" in place of "single-leader"',
+  );
+}, 60_000);

@@ -156,12 +156,13 @@ interface Taken {
   readonly database: Database;
   readonly settings: object;
   readonly snapshot: DatabaseSnapshot;
-  /** Describes each value that the disk has damaged, as far as the snapshot has been read. */
+  /** Describes the missing data. It has each value that the disk has damaged, as far as the snapshot has been read. */
   readonly lacks: string[];
 }
 
 function take(exchange: Exchange, database: Database, release: () => void): Taken {
-  const lacks: string[] = [];
+  const isUnfinished = database.security().tercet_restoring === true;
+  const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }

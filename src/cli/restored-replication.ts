@@ -1,0 +1,71 @@
+/** Chooses the replication settings with which a restore creates a database, and tells the operator where these may surprise. */
+
+import { isDeepStrictEqual } from 'node:util';
+import { withOwnerMore } from '../leaderless/core/changing-owners.ts';
+import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
+import { replicasDefault } from '../leaderless/core/presets.ts';
+import type { ShownCluster } from '../overview/core/status-answers.ts';
+import { parseSharedName, userTemplate } from '../sharing/names.ts';
+import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+
+const timeoutMs = 10_000;
+
+type Counts = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
+type Replication = Readonly<Record<string, unknown>>;
+
+interface BackedUp {
+  readonly replication?: Replication;
+  /** The number of owners that the database should have. Backups of releases before 0.5.0 lack it. */
+  readonly n_wanted?: number;
+}
+
+/** A restore into a larger cluster is a way of growing, so the counts are those that the database would have after growing in place. */
+export async function grownReplication(
+  node: RunningNode,
+  { n_wanted: wanted = replicasDefault, replication = {} }: BackedUp,
+): Promise<Replication> {
+  if (typeof replication.n !== 'number' || replication.n >= wanted) return replication;
+  const { nodes } = await patiently(() => node.json<ShownCluster>('GET', '/_cluster?limit=0', { timeoutMs }));
+  const voters = nodes.filter(({ kind }) => kind === 'voter').length;
+  let grown = replication as Replication & Counts;
+  while (grown.n < Math.min(wanted, voters)) grown = withOwnerMore(grown);
+  return grown;
+}
+
+/**
+ * Whether a copy under this name lacks the validation function and the quota that a template gives the original. A backup does not say
+ * which prefix the databases of users had, so only the default one counts.
+ */
+export function leavesTemplate(original: string, copy: string): boolean {
+  const templateOf = (name: string) =>
+    parseSharedName(name)?.template ?? (name.startsWith(`${userTemplate}-`) ? userTemplate : undefined);
+  return templateOf(original) !== undefined && templateOf(original) !== templateOf(copy);
+}
+
+/** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
+export function withoutMerges(replication: Replication): Replication {
+  const { n, resolver } = replication;
+  if (resolver !== 'merge' && resolver !== 'text') return replication;
+  return { ...replication, resolver: n === undefined ? 'keep' : 'siblings' };
+}
+
+/** Describes the settings that a replacement changes. Undefined when there are none, or when the database cannot be asked. */
+export async function changedSettings(
+  node: RunningNode,
+  path: string,
+  wished: Replication,
+): Promise<string | undefined> {
+  const present = await node
+    .json<Replication>('GET', `${path}/_replication`, { timeoutMs })
+    .catch((error: unknown) => {
+      // A replacement is also the remedy for a database that is missing, or whose owners are.
+      if (error instanceof RunningNodeError && [404, 503].includes(error.status ?? 0)) return undefined;
+      throw error;
+    });
+  if (present === undefined) return undefined;
+  const names = present.strategy === wished.strategy ? Object.keys(wished) : ['strategy'];
+  const changes = names
+    .filter((name) => name !== 'owners' && !isDeepStrictEqual(present[name], wished[name]))
+    .map((name) => `${name} ${JSON.stringify(wished[name])} in place of ${JSON.stringify(present[name])}`);
+  return changes.length === 0 ? undefined : changes.join(', ');
+}
