@@ -104,7 +104,7 @@ const rules = {
   unreachable: short('unreachable'),
   unreadable: short('unreadable'),
   restoring: short('restoring'),
-  fewCopies: ({ silent }, { few_copies: databases }) =>
+  fewCopies: ({ silent }, { few_copies: databases }): Found | false =>
     databases.databases > 0 && { nodes: namesOf(silent), databases },
   diskLow: where(({ health }) => health?.room && isLow(health.room)),
   lagging: ({ answering, view }) => {
