@@ -35,6 +35,10 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.database }} cannot be read: bring back the owners that tercet status names"
+      - alert: TercetDatabaseLost
+        expr: max by (database) (tercet_database_at_risk{risk="lost"}) == 1
+        annotations:
+          summary: "All copies of {{ $labels.database }} were lost: run tercet restore FILE --database NAME --replace"
       - alert: TercetTooFewCopies
         expr: max by (database) (tercet_database_at_risk{risk="few_copies"}) == 1
         for: 30m

@@ -223,6 +223,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
       ...base,
       cluster,
       peers: peerNames,
+      isReplaying: () => stage.now === 'replaying',
       onCaughtUp: (...told) => void roamingClients.tellCaughtUp(...told).catch(onDefect),
     }),
   );

@@ -157,6 +157,7 @@ export class Database {
   #isCompactionAsked = false;
   #newDocuments = 0;
   #gone: TercetError | undefined;
+  #hasLostData: boolean;
 
   /** Use {@link openDatabase}. */
   constructor(context: DatabaseContext, { buckets, counters, designs, settings, tree }: OpenedState) {
@@ -165,6 +166,8 @@ export class Database {
     const mark = () => context.store.get(context.keys.single(keyKinds.lacking));
     this.isLacking =
       context.isLogged === true && counters.lastSequence === 0 && unlessLost(mark) !== undefined;
+    this.#hasLostData =
+      unlessLost(() => context.store.get(context.keys.single(keyKinds.lostData))) !== undefined;
     this.#context = {
       ...context,
       keepsMarks: () => this.keepsMarks,
@@ -804,6 +807,18 @@ export class Database {
 
   async setSecurity(security: SecurityObject): Promise<void> {
     await this.#changeSettings({ security });
+  }
+
+  /** Whether the database went on without its earlier documents, because all copies were lost. A switch copies this note too. */
+  get hasLostData(): boolean {
+    return this.#hasLostData;
+  }
+
+  /** Resolves once the note is durable. It stays until the database is deleted. */
+  async noteLostData(): Promise<void> {
+    const key = this.#context.keys.single(keyKinds.lostData);
+    await this.submit((turn) => turn.add({ kind: 'put', key, value: new Uint8Array(0) }));
+    this.#hasLostData = true;
   }
 
   #changeSettings(change: Partial<DatabaseSettings>): Promise<void> {

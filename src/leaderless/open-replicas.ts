@@ -77,6 +77,8 @@ export interface OpenReplicasOptions {
   readonly onDefect: (error: unknown) => void;
   /** Absent where no log creates databases. */
   readonly cluster?: Parameters<typeof hearOfNewDatabases>[0];
+  /** See RejoiningOptions. */
+  readonly isReplaying: () => boolean;
   /** See AntiEntropyOptions. */
   readonly onCaughtUp?: AntiEntropyOptions['onCaughtUp'];
   readonly settings?: Partial<ReplicasSettings>;
@@ -188,7 +190,18 @@ async function openParts({ sets }: Replicas, options: OpenReplicasOptions): Prom
     onCaughtUp: options.onCaughtUp ?? (() => undefined),
   });
   const retryMs = settings.rejoinMs;
-  const rejoining = new Rejoining({ sets, antiEntropy, liveness, transport, clock, log, onDefect, retryMs });
+  const { isReplaying } = options;
+  const rejoining = new Rejoining({
+    sets,
+    antiEntropy,
+    liveness,
+    isReplaying,
+    transport,
+    clock,
+    log,
+    onDefect,
+    retryMs,
+  });
   const talking = { transport, caller, contents, delivery, joining };
   return { ...talking, self, clock, liveness, hints, handoff, antiEntropy, rejoining };
 }

@@ -42,6 +42,7 @@ interface StartOptions {
   readonly onRequest?: (kind: number) => void;
   /** Limits of the links to other nodes. */
   readonly limits?: Partial<PeerLimits>;
+  readonly isReplaying?: () => boolean;
 }
 
 interface Running extends ReplicaNode {
@@ -81,6 +82,7 @@ export async function startReplica(
   {
     clock = systemClock,
     disk = firstDisk,
+    isReplaying = () => false,
     limits = {},
     members,
     names,
@@ -123,6 +125,7 @@ export async function startReplica(
   const opened = await openReplicas(replicas, {
     inbox,
     ...(cluster && { cluster }),
+    isReplaying,
     databases,
     store,
     clock,

@@ -23,7 +23,7 @@ export function healthReader({ clock, services, transport }: HealthContext): () 
   const counted = sparing({ clock, databases: services.databases }, () => ({
     ...ofDatabases(services),
     ...copiesOf(services),
-    restoring: restoringIn(services),
+    ...incompleteIn(services),
     counted_at: new Date(clock.now()).toISOString(),
   }));
   let room: Health['room'] = null;
@@ -108,12 +108,17 @@ function copiesOf({ databases, leaderless, owners }: Services): Pick<Health, 'lo
   return { local, placements: [...placements.values()] };
 }
 
-function restoringIn({ databases }: Services): SomeDatabases {
-  const isMarked = (name: string) => {
-    const database = databases.get(name);
-    return !database.isRetired && !database.isLacking && database.security().tercet_restoring === true;
+function incompleteIn({ databases }: Services): Pick<Health, 'lost' | 'restoring'> {
+  const open = databases
+    .names()
+    .map((name) => databases.get(name))
+    .filter(({ isLacking, isRetired }) => !isLacking && !isRetired);
+  const where = (isSo: (database: (typeof open)[number]) => boolean) =>
+    open.filter(isSo).reduce((some, { name }) => withDatabase(some, name), noDatabases);
+  return {
+    lost: where(({ hasLostData }) => hasLostData),
+    restoring: where((database) => database.security().tercet_restoring === true),
   };
-  return databases.names().filter(isMarked).reduce(withDatabase, noDatabases);
 }
 
 function withDatabase({ databases, names }: SomeDatabases, name: string): SomeDatabases {

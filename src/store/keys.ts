@@ -35,6 +35,7 @@
  *     v                          documents that left the feed without a change: see database/feed/vanished.ts (JSON)
  *     y                          the feeds before a switch of strategy: see database/feed/feed-past.ts (JSON)
  *     n                          the replica has to be fetched whole: see log/catalog/succession.ts
+ *     m                          all copies were once lost: see leaderless/core/rejoining.ts
  *     of leaderless databases only:
  *     t part                     sums of 256 buckets of the hash tree: see database/leaderless/hash-tree.ts
  *     j number                   sums that one batch changed since, and the ids it brought
@@ -98,6 +99,7 @@ export const keyKinds = {
   quarantine: 0x66,
   whole: 0x77,
   lacking: 0x6e,
+  lostData: 0x6d,
 } as const;
 
 type KeyKind = (typeof keyKinds)[keyof typeof keyKinds];

@@ -163,6 +163,7 @@ interface Taken {
 function take(exchange: Exchange, database: Database, release: () => void): Taken {
   const isUnfinished = database.security().tercet_restoring === true;
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
+  if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }

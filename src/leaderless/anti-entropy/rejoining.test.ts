@@ -1,4 +1,4 @@
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { bodyValue, edit } from '../../database/test-database.ts';
 import { until } from '../../peers/test-peers.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -78,6 +78,49 @@ it('is whole with what all others have, where too few of them know their own sta
   await until(() => expect([isWhole(second), isWhole(third)]).toEqual([true, true]));
   expect(bodyValue(third.database, 'c1')).toEqual({ n: 1 });
   expect([...second.replicas.activeTasks(), ...third.replicas.activeTasks()]).toEqual([]);
+  expect([second, third].map(({ database }) => database.hasLostData)).toEqual([false, false]);
+});
+
+it('notes the loss of all copies, and passes the note on to a replica that it fills', async () => {
+  const founders = await startReplicas(2, { hints: false, antiEntropy: false });
+  const { settings } = founders[0]!.replicas.place('carts')!;
+  for (const node of founders) await node.close();
+  const emptied = (name: string) =>
+    startReplica(name, { names: ['n1', 'n2'], settings, store: createMemoryStore(), disk: 'ffffffff' });
+  const [n1, n2] = [await emptied('n1'), await emptied('n2')];
+  await until(() => expect([n1, n2].map(isWhole)).toEqual([true, true]));
+  expect([n1, n2].map(({ database }) => database.hasLostData)).toEqual([true, true]);
+
+  await n2.close();
+  const again = await emptied('n2');
+  await until(() => expect(isWhole(again)).toBe(true));
+  expect(again.database.hasLostData).toBe(true);
+});
+
+it('does not trust a single owner while it replays the log, which may name more owners later', async () => {
+  const [n1] = await startReplicas(1, { hints: false, antiEntropy: false });
+  const { settings } = n1!.replicas.place('carts')!;
+  await n1!.close();
+  const isReplaying = vi.fn(() => true);
+  const empty = await startReplica('n1', { names: ['n1'], settings, isReplaying, disk: 'ffffffff' });
+  await until(() => expect(isReplaying.mock.calls.length).toBeGreaterThan(1));
+  expect([isWhole(empty), empty.database.hasLostData]).toEqual([false, false]);
+  isReplaying.mockReturnValue(false);
+  await until(() => expect([isWhole(empty), empty.database.hasLostData]).toEqual([true, true]));
+});
+
+it('notes no loss when the only disk has forgotten some writes', async () => {
+  const [n1] = await startReplicas(1, { hints: false, antiEntropy: false });
+  const { settings } = n1!.replicas.place('carts')!;
+  await n1!.close();
+  const back = await startReplica('n1', {
+    names: ['n1'],
+    settings,
+    store: n1!.store,
+    renewedDisk: () => '11111111',
+  });
+  await until(() => expect(isWhole(back)).toBe(true));
+  expect(back.database.hasLostData).toBe(false);
 });
 
 it('does not take for new what its lost disk has forgotten', async () => {

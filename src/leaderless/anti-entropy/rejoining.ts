@@ -23,6 +23,8 @@ export interface RejoiningOptions {
   readonly sets: ReplicaSets;
   readonly antiEntropy: Pick<AntiEntropy, 'compare'>;
   readonly liveness: Pick<Liveness, 'isSuspected'>;
+  /** Whether the node still replays the cluster's log, and so may know the owners of long ago. */
+  readonly isReplaying: () => boolean;
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly clock: Clock;
   readonly log: Log;
@@ -80,7 +82,8 @@ export class Rejoining {
   }
 
   async #fillAll(): Promise<void> {
-    const { log, sets } = this.#options;
+    const { isReplaying, log, sets } = this.#options;
+    if (isReplaying()) return;
     await eachSideBySide(sets.unfilled(), filledAtOnce, async (set) => {
       if (this.#isStopped) return;
       const fill = this.#fillOf(set);
@@ -123,6 +126,13 @@ export class Rejoining {
       if (isEnough()) break;
     }
     if (!isEnough()) return;
+    if (filling.findsLoss(sets.beganEmpty(set))) {
+      await set.database.noteLostData();
+      log.warn(
+        { database: set.database.name },
+        'all copies of a database were lost: restore it from a backup',
+      );
+    }
     await set.database.leaderless?.noteWhole(set.since);
     sets.notedWhole(set);
     set.database.settleConflicts();
@@ -140,8 +150,8 @@ export class Rejoining {
   ): Promise<AskedOwner & { readonly documents: number }> {
     const { sets, transport } = this.#options;
     const told = await askStanding(transport, { peer: node, identity, timeoutMs: answerMsMax });
-    const { documents = 0, isWhole = false, owners = [sets.self] } = told ?? {};
-    return { node, documents, isWhole, owners };
+    const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = told ?? {};
+    return { node, documents, hasLostData, isWhole, owners };
   }
 }
 

@@ -7,6 +7,9 @@
  * So an empty replica takes writes, and counts towards W with them, but refuses reads at first. It counts towards R again when
  * it has taken everything from enough other replicas. Of the N - 1 others at most N - W lack an acknowledged write, so one more
  * than that is enough. Others that are being filled themselves do not count.
+ *
+ * If no replica is left, the database goes on without its documents. The replicas then note the loss, and pass the note on to those
+ * that they fill, so that status and backups can tell the operator.
  */
 
 /** Number of whole replicas from which an empty one must have taken everything. */
@@ -32,6 +35,8 @@ export interface AskedOwner {
   readonly node: string;
   /** Whether it has everything that it once acknowledged. */
   readonly isWhole: boolean;
+  /** Whether it has noted that all copies were lost. */
+  readonly hasLostData?: boolean;
   /** The nodes that it counts as owners. */
   readonly owners: readonly string[];
 }
@@ -48,6 +53,8 @@ export class Filling {
   readonly #place: FilledPlace;
   /** By owner from which everything was taken: whether that owner was whole. */
   readonly #taken = new Map<string, boolean>();
+  /** Those of these owners that have noted a loss. */
+  readonly #withLoss = new Set<string>();
 
   constructor({ owners, since }: FilledPlace) {
     this.#place = { owners, since };
@@ -67,8 +74,15 @@ export class Filling {
   }
 
   /** Notes that everything was taken from an owner, after it gave this answer. */
-  took({ isWhole, node }: Omit<AskedOwner, 'owners'>): void {
+  took({ hasLostData, isWhole, node }: Omit<AskedOwner, 'owners'>): void {
     this.#taken.set(node, isWhole);
+    if (hasLostData === true) this.#withLoss.add(node);
+  }
+
+  /** Whether the earlier documents are lost, once enough was taken. @param beganEmpty whether the replica had none of them */
+  findsLoss(beganEmpty: boolean): boolean {
+    const hadSource = this.taken().some(({ isWhole, node }) => isWhole && !this.#withLoss.has(node));
+    return !hadSource && (beganEmpty || this.#withLoss.size > 0);
   }
 
   taken(): readonly Omit<AskedOwner, 'owners'>[] {

@@ -10,6 +10,8 @@ import { type Grave, graveOf } from '../core/graves.ts';
 export interface ToldStanding extends ReplicaStanding {
   /** Number of live documents on the replica. */
   readonly documents?: number;
+  /** Whether it has noted that all copies were lost. Nodes before 0.5.0 never say so. */
+  readonly hasLostData?: boolean;
   /** The nodes that it counts as members of the cluster. */
   readonly members: readonly string[];
   /** Whether it counts itself as an owner. */

@@ -51,6 +51,7 @@ it('is filled before it counts for reads, and gets the hints of the one that is 
   expect(n4.replicas.place('carts')).toMatchObject({ isOwner: true, isWhole: false });
   expect(n1.replicas.place('carts')).toMatchObject({ owners: ['n1', 'n4', 'n3'], standIns: ['n2'] });
   await until(() => expect(n4.replicas.place('carts')!.isWhole).toBe(true));
+  expect(n4.database.hasLostData).toBe(false);
   for (const id of ['old', 'missed']) expect(bodyValue(n4.database, id)).toEqual({ n: 1 });
   await until(() => expect(n1.replicas.figures().hintsPending.size).toBe(0));
   const { handed_on: handedOn } = n1.replicas.figures().hints;

@@ -170,6 +170,12 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     return own !== undefined && own.disk !== (this.#options.renewedDisk?.() ?? this.#options.disk);
   }
 
+  /** For a replica that is being filled. It keeps most of its documents if its disk forgot writes, or if it missed a switch. */
+  beganEmpty({ database, identity, since }: ReplicaSet<Own>): boolean {
+    if (this.#options.renewedDisk?.() !== undefined) return false;
+    return since !== identity || this.isDiskLost(database.name);
+  }
+
   /** The node that took an owner's place. Undefined: the owner was not replaced. */
   successorOf(identity: string, node: string): string | undefined {
     const name = this.#databases?.nameOf(identity);

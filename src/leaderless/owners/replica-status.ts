@@ -51,7 +51,8 @@ export async function standingHere(
   await set.database.ensureFullCommit();
   const fill = rejoining.progress(set);
   const { database, isOwner, isWhole, owners } = set;
-  return { isOwner, isWhole, owners, documents: database.documentCount(), members, ...(fill && { fill }) };
+  const content = { documents: database.documentCount(), hasLostData: database.hasLostData };
+  return { isOwner, isWhole, owners, ...content, members, ...(fill && { fill }) };
 }
 
 interface StandingParts extends Pick<ReplicasParts, 'liveness' | 'rejoining' | 'self' | 'transport'> {

@@ -103,9 +103,9 @@ const rules = {
   idle: where(({ cluster }) => cluster.kind === null && !cluster.disk),
   unreachable: short('unreachable'),
   unreadable: short('unreadable'),
+  lost: short('lost'),
   restoring: short('restoring'),
-  fewCopies: ({ silent }, { few_copies: databases }): Found | false =>
-    databases.databases > 0 && { nodes: namesOf(silent), databases },
+  fewCopies: short('few_copies', ({ silent }) => namesOf(silent)),
   diskLow: where(({ health }) => health?.room && isLow(health.room)),
   lagging: ({ answering, view }) => {
     const members = [...view.nodes, ...answering.flatMap(({ cluster }) => cluster.region?.nodes ?? [])];
@@ -200,9 +200,10 @@ function where(isSo: (node: AnsweringNode) => unknown): Rule {
   return ({ answering }) => some(answering.filter(isSo));
 }
 
-function short(kind: keyof Shortfalls): Rule {
-  return (_, { [kind]: shortfall }) =>
-    shortfall.databases > 0 && { nodes: shortfall.missing, databases: shortfall };
+/** @param blamed the nodes to name, in place of the missing owners */
+function short(kind: keyof Shortfalls, blamed?: (situation: Situation) => readonly string[]): Rule {
+  return (situation, { [kind]: shortfall }) =>
+    shortfall.databases > 0 && { nodes: blamed?.(situation) ?? shortfall.missing, databases: shortfall };
 }
 
 function disks(code: DiskCode): Rule {

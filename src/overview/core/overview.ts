@@ -65,6 +65,8 @@ export interface Health {
   readonly local?: SomeDatabases;
   /** The databases that refuse their users until a restore is complete. */
   readonly restoring?: SomeDatabases;
+  /** The databases that went on without their documents, because all copies were lost. */
+  readonly lost?: SomeDatabases;
 }
 
 /** A number of databases, and the first few of their names. */

@@ -111,6 +111,10 @@ export const korean: Sentences = {
       `${databases} 데이터베이스에서 응답하는 복제본이 모자랍니다.`,
       `${nodes ? `${nodes} 노드를 되살리거나, 돌아오지 않을 노드는 \`tercet node remove\` 명령으로 제거하세요.` : '새 소유 노드가 따라잡을 때까지 기다리세요.'} 그동안 \`?r=1\` 옵션으로 복제본 하나를 읽을 수 있지만 오래된 값일 수 있습니다.`,
     ],
+    lost: ({ databases }) => [
+      `${databases} 데이터베이스의 복제본을 모두 잃었습니다.`,
+      '데이터베이스마다 `tercet restore FILE --database NAME --replace` 명령을 실행하세요. 백업이 없다면 삭제한 뒤 다시 만드세요. 어느 쪽이든 유실 이후에 쓴 내용은 사라집니다.',
+    ],
     restoring: ({ databases }) => [
       `${databases} 데이터베이스의 복원이 끝나지 않았습니다.`,
       '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하려면 `_security`에서 `tercet_restoring` 항목을 지우세요.',
@@ -187,7 +191,10 @@ export const korean: Sentences = {
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
   more: (count) => ` 외 ${count}개`,
   noReads: (databases) => `${databases} 데이터베이스를 읽을 수 없습니다.`,
-  closed: (databases) => `사용자는 ${databases} 데이터베이스를 읽거나 쓸 수 없습니다.`,
+  incomplete: {
+    lost: (databases) => `${databases} 데이터베이스에 이전 문서가 없습니다.`,
+    restoring: (databases) => `사용자는 ${databases} 데이터베이스를 읽거나 쓸 수 없습니다.`,
+  },
   singleCopy: {
     one_copy: (databases) =>
       `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch DATABASE leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,

@@ -112,6 +112,10 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
     `Too few copies of ${databases} answer.`,
     `${nodes ? `Bring back ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.` : 'Wait until the new owners have caught up.'} Until then, a read with \`?r=1\` shows one copy, which may be stale.`,
   ],
+  lost: ({ databases }) => [
+    `All copies of ${databases} were lost.`,
+    'Run `tercet restore FILE --database NAME --replace` for each database. Without a backup, delete it and create it again. Both drop the writes since the loss.',
+  ],
   restoring: ({ databases }) => [
     `The restore of ${databases} is not complete.`,
     'Wait if `tercet restore` is running. Otherwise run the same restore again, or abandon it: remove `tercet_restoring` from `_security`.',
@@ -185,7 +189,10 @@ export const english = {
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
   more: (count: number) => ` and ${count} more`,
   noReads: (databases: string) => `Reads of ${databases} fail.`,
-  closed: (databases: string) => `Users cannot read or write ${databases}.`,
+  incomplete: {
+    lost: (databases: string) => `Earlier documents are missing from ${databases}.`,
+    restoring: (databases: string) => `Users cannot read or write ${databases}.`,
+  },
   singleCopy: {
     one_copy: (databases: string) =>
       `One lost disk would destroy ${databases} (n=1): \`tercet switch DATABASE leaderless --set n=2\` adds a copy.`,

@@ -16,8 +16,16 @@ import { type AnsweringNode, namesOf, type Situation, situationOf } from './situ
  * - `one_copy`: one copy is wanted, although there are more voters.
  * - `local`: the database is on one of several nodes, and not in the cluster's catalog.
  * - `restoring`: a restore is running or was interrupted, so only admins can use the database.
+ * - `lost`: all copies were lost, and the database has not been replaced since.
  */
-type ShortfallKind = 'unreachable' | 'unreadable' | 'few_copies' | 'one_copy' | 'local' | 'restoring';
+type ShortfallKind =
+  | 'unreachable'
+  | 'unreadable'
+  | 'few_copies'
+  | 'one_copy'
+  | 'local'
+  | 'restoring'
+  | 'lost';
 
 interface Shortfall extends SomeDatabases {
   /** The owners that do not answer for these databases. */
@@ -65,12 +73,13 @@ export function shortfallsOf(situation: Situation): Shortfalls {
     ...found,
     local: voters > 1 ? onOneNode(answering) : none,
     restoring: onAnyNode(answering, 'restoring'),
+    lost: onAnyNode(answering, 'lost'),
   };
 }
 
 /** Whether a database is in a state that nobody has asked for. */
-export function hasFault({ few_copies, restoring, unreachable, unreadable }: Shortfalls): boolean {
-  return [few_copies, restoring, unreachable, unreadable].some(({ databases }) => databases > 0);
+export function hasFault({ few_copies, lost, restoring, unreachable, unreadable }: Shortfalls): boolean {
+  return [few_copies, lost, restoring, unreachable, unreadable].some(({ databases }) => databases > 0);
 }
 
 /** `a, b`, or `a, b, c, d, e and 9995 more`. */
@@ -123,7 +132,7 @@ function onOneNode(answering: readonly AnsweringNode[]): Shortfall {
 }
 
 /** Several nodes may report one database, and each names only the first few. So a large number is a lower bound. */
-function onAnyNode(answering: readonly AnsweringNode[], kind: 'restoring'): Shortfall {
+function onAnyNode(answering: readonly AnsweringNode[], kind: 'restoring' | 'lost'): Shortfall {
   const told = answering.flatMap(({ health }) => health?.[kind] ?? []);
   const names = [...new Set(told.flatMap((each) => each.names))].sort();
   const databases = Math.max(names.length, ...told.map((each) => each.databases));

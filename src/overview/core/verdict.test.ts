@@ -128,6 +128,7 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
     { all: placed(['n1'], { r: 1, wanted: 3 }) },
     `${writes} The cluster is adding them.`,
   ],
+  ['lost', 'bad', { n3: { health: { lost: carts } } }, 'missing from carts and 899 more.'],
   ['restoring', 'bad', { all: { health: { restoring: carts } } }, 'cannot read or write carts and 899 more.'],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],

@@ -44,7 +44,7 @@ export function verdictOf(overview: Overview | undefined, words: Sentences, time
   const limits = [
     ...limitsOf(situation, words),
     ...failingReadsOf(shortfalls, words),
-    ...closedOf(shortfalls, words),
+    ...incompleteOf(shortfalls, words),
   ];
   if (first === undefined && limits.length === 0) {
     const what = words.well(situation.answering.length, situation.view.node);
@@ -93,8 +93,10 @@ function failingReadsOf({ unreachable, unreadable }: Shortfalls, words: Sentence
   return databases === 0 ? [] : [words.noReads(listed({ databases, names }, words.more))];
 }
 
-function closedOf({ restoring }: Shortfalls, words: Sentences): readonly string[] {
-  return restoring.databases === 0 ? [] : [words.closed(listed(restoring, words.more))];
+function incompleteOf(shortfalls: Shortfalls, words: Sentences): readonly string[] {
+  return (['lost', 'restoring'] as const)
+    .filter((kind) => shortfalls[kind].databases > 0)
+    .map((kind) => words.incomplete[kind](listed(shortfalls[kind], words.more)));
 }
 
 /** A single copy that somebody has asked for is no fault, but the operator should know of it. */
