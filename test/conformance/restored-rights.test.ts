@@ -103,6 +103,72 @@ test.each(strategyNames)(
   90_000,
 );
 
+test.each(strategyNames)(
+  'an open device sends only its unsent edits to a shared %s database that is replaced',
+  async (strategy) => {
+    const anna = world.person();
+    const name = await world.create(anna, strategy);
+    await world.caughtUp();
+    // The device meets a restore in progress, at which each node answers 503. The next request after it is a push.
+    let phase: 'before' | 'restoring' | 'restored' | 'after' = 'before';
+    let refusedPulls = 0;
+    const device = openDevice(follower.url, {
+      storage: memoryStorage(),
+      token: () => world.loginOf(anna).authorization.slice('Bearer '.length),
+      async fetch(url, init) {
+        const [isPull, isPush] = ['/_sync', '/_bulk_docs'].map((path) => String(url).includes(path));
+        if (isPull ? phase === 'before' || phase === 'after' : !isPush || phase !== 'restoring')
+          return fetch(url, init);
+        refusedPulls += Number(isPull);
+        return Response.json({ error: 'service_unavailable', reason: 'being restored' }, { status: 503 });
+      },
+    });
+    onTestFinished(() => device.close());
+    await device.signIn();
+    const notes = device.database<{ text?: string }>(name);
+    const textsAtNode = async () => {
+      const { rows } = await world.must(
+        'root',
+        `GET /${name}/_all_docs?include_docs=true`,
+        undefined,
+        follower,
+      );
+      return rows.map(({ doc }: { doc: { _id: string; text: string } }) => `${doc._id} ${doc.text}`);
+    };
+    const write = (id: string, text: string) => notes.update(id, (note) => ({ ...note, text }));
+    for (const _id of ['changed', 'continued', 'deleted']) await notes.put({ _id, text: 'saved' });
+    await expect.poll(textsAtNode, patience).toHaveLength(3);
+    await backUp();
+    await notes.put({ _id: 'new', text: 'later' });
+    await notes.remove((await notes.get('deleted'))!);
+    for (const text of ['a', 'b', 'c', 'd', 'later']) {
+      for (const id of ['changed', 'continued']) await write(id, text);
+      await expect.poll(() => notes.sync.unsent, patience).toBe(0);
+    }
+
+    phase = 'restoring';
+    await write('continued', 'unsent');
+    await notes.put({ _id: 'fresh', text: 'unsent' });
+    await restored('--database', name, '--replace');
+    await expect.poll(() => refusedPulls, patience).toBeGreaterThan(1);
+    phase = 'restored';
+    const wanted = ['changed saved', 'continued unsent', 'deleted saved', 'fresh unsent'];
+    await expect.poll(textsAtNode, patience).toEqual(wanted);
+
+    phase = 'after';
+    const lost = () => notes.sync.refused.map(({ error, id }) => `${id} ${error}`).sort();
+    await expect.poll(lost, patience).toEqual(['changed lost', 'deleted lost', 'new lost']);
+    await expect.poll(() => notes.sync.state, patience).toBe('synced');
+    expect(await textsAtNode()).toEqual(wanted);
+
+    for (const refused of notes.sync.refused) await notes.retry(refused);
+    await expect
+      .poll(textsAtNode, patience)
+      .toEqual(['changed later', 'continued unsent', 'fresh unsent', 'new later']);
+  },
+  90_000,
+);
+
 test('--replace deletes nothing unless one whole database of the backup takes its place', async () => {
   await world.must('root', 'PUT /precious');
   await backUp();

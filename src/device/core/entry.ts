@@ -7,6 +7,7 @@
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  */
 
+import { lineageOf } from '../../document/graph/ancestors.ts';
 import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
 import { horizonOf, withoutOldBranches } from '../../document/graph/old-branches.ts';
 import { type Digest, generationOf, type Revision, revisionOf } from '../../document/graph/revision.ts';
@@ -168,6 +169,16 @@ export function withLost(entry: Entry, revisions: readonly Revision[]): Entry {
     ),
     unsent: [...(entry.unsent ?? []), ...revisions],
   };
+}
+
+/** The unsent revisions that no node is known to have had. The others are only sent again. */
+export function neverTaken({ history, unsent, versions }: Entry): Revision[] | undefined {
+  if (!unsent) return undefined;
+  const graph = readHistory(history);
+  const taken = versions
+    .filter(({ isLost, rev }) => isLost || !unsent.includes(rev))
+    .map(({ rev }) => lineageOf(graph, rev));
+  return unsent.filter((revision) => !taken.some((lineage) => lineage.has(revision)));
 }
 
 /** The entry waits for a node to confirm it. No comparison has this number. */

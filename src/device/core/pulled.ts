@@ -10,7 +10,7 @@ import {
 } from '../../document/synced-document.ts';
 import { receive } from './arrivals.ts';
 import { compared } from './comparing.ts';
-import { doubted, type Entry, forgotten, isUnsent, sidesIn, type Writing } from './entry.ts';
+import { doubted, type Entry, forgotten, isUnsent, neverTaken, sidesIn, type Writing } from './entry.ts';
 import type { Change, Facts, Pages } from './pages.ts';
 
 export interface Pulled extends SyncOpening, SyncMark {
@@ -32,11 +32,11 @@ export function changeFor(pages: Pages, pulled: Pulled, writing: Writing): Chang
   const refillsFrom = anew || mayLack ? facts.sequence : facts.refillsFrom;
   const changed = new Map<string, Entry>();
   // A new shared database of the same name may have other readers. So nothing of the old one goes there unasked.
-  for (const [id, entry] of isAnother && pulled.isShared ? pages.entries : [])
-    changed.set(id, {
-      ...entry,
-      versions: entry.versions.map((each) => ({ ...each, isOwn: entry.unsent?.includes(each.rev) })),
-    });
+  for (const [id, entry] of isAnother && pulled.isShared ? pages.entries : []) {
+    const unsent = neverTaken(entry);
+    const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
+    changed.set(id, { ...entry, unsent, versions });
+  }
   for (const [at, document] of documents.entries()) {
     const before = changed.get(document.id) ?? pages.entry(document.id);
     // A node that lags cannot tell that a version is lost, so the entry stays stale.

@@ -1,7 +1,7 @@
 /** Sends unsent edits by `_bulk_docs`, and stores what the node says of them. core/outbox.ts chooses them. */
 
 import { hasStatus, isPassing, RequestError } from '../../client/client-errors.ts';
-import type { Entry, Writing } from '../core/entry.ts';
+import { type Entry, neverTaken, type Writing } from '../core/entry.ts';
 import { type Offer, offerOf, type Refusal, refuse, sealed, taken } from '../core/offers.ts';
 import { keyOf, Outbox } from '../core/outbox.ts';
 import type { Change, Pages } from '../core/pages.ts';
@@ -40,8 +40,11 @@ export class Pusher {
     return `${this.#link.nodes.url} ${this.#link.replica.pages.facts.comparison}`;
   }
 
-  /** Makes the next request in front, and begins one aside. A full device sends its edits, too. */
-  async push(): Promise<void> {
+  /**
+   * Makes the next request in front, and begins one aside. A full device sends its edits, too.
+   * @param isResumed no pull has come to its end since the tab was opened, the line broke, or another node answered
+   */
+  async push(isResumed: boolean): Promise<void> {
     const { outbox, receipts, taker, unstored } = this;
     const { createIfNew, nodes, replica } = this.#link;
     const { url } = nodes;
@@ -58,9 +61,11 @@ export class Pusher {
       unstored.delete(answer);
     }
     const answered = new Set([...unstored.values()].flat());
+    // Only a pull tells whether a shared database is still the one that took an edit.
+    const mayGo = (entry: Entry) => !(createIfNew && isResumed) || neverTaken(entry)?.length;
     const choose = () =>
       outbox.next(
-        replica.open().filter((entry) => !answered.has(keyOf(entry))),
+        replica.open().filter((entry) => !answered.has(keyOf(entry)) && mayGo(entry)),
         Date.now(),
       );
     let chosen: Entry[][] = choose();

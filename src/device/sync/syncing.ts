@@ -88,7 +88,7 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
 
   async function run(work: Work): Promise<Trouble | undefined> {
     if (work === 'push') {
-      await pusher.push();
+      await pusher.push(pulling.isResumed || node !== nodes.url);
       clearTimeout(retrying);
       const restMs = outbox.restsUntilMs - Date.now();
       if (outbox.delays.size > 0) retrying = setTimeout(wishPush, Math.max(restMs, retryMsMin));
