@@ -81,6 +81,26 @@ describe.each(Object.entries(layouts))('%s', (_, regions) => {
     expect([await idsIn(notes), [...credentials]]).toEqual([[], ['omit']]);
     expect(line.requests).not.toContain('DELETE /_session');
   });
+
+  it('a device names the call that it waits for, and asks for no token before it', async () => {
+    const ann = newcomer();
+    const name = `notes-${ann}`;
+    await world.root.createDatabase(name);
+    await world.root.database(name).setAccess({ members: { names: [`test:${ann}`] } });
+    const token = vi.fn(() => tokenFor(ann));
+    const { device } = world.device(ann, { token });
+    const notes = device.database(name);
+    for (const each of [notes, device.database(device.newDatabase('single-leader'))]) {
+      await each.put({ _id: 'early' });
+      await expect
+        .poll(() => each.sync)
+        .toMatchObject({ state: 'signed-out', reason: expect.stringContaining('signIn()') });
+      await expect(each.sent({ deadlineMs: 1 })).rejects.toThrow(/^401 .*signIn\(\)/);
+    }
+    expect(token).not.toHaveBeenCalled();
+    await device.signIn();
+    await expect.poll(() => idsIn(world.root.database(name))).toEqual(['early']);
+  });
 });
 
 it('a device is offline after a silence of `token()` of 15 s, however many nodes it has', async () => {

@@ -18,7 +18,7 @@ import { clear, handOver } from '../storage/owners.ts';
 import { Replica, type ReplicaOptions } from '../storage/replica.ts';
 import type { Link, SyncOnDemand } from '../sync/link.ts';
 import type { Nodes } from '../sync/nodes.ts';
-import { keepInSync, type Standing } from '../sync/syncing.ts';
+import { keepInSync, nobodySignedIn, type Standing } from '../sync/syncing.ts';
 import type { Tabs } from '../sync/tabs.ts';
 import type { adoptAll } from './adopting.ts';
 import type { followChanges } from './changes.ts';
@@ -271,8 +271,7 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
     await this.#takeUpEdits(replica).catch(onFault);
     if (link.signal.aborted) return;
     // The nodes get such a database only at a sign-in, and under another name.
-    if (partsOf(this.name)?.maker === nobody)
-      return this.#show({ state: 'signed-out', status: 401, error: 'unauthorized', reason: 'Signed out.' });
+    if (partsOf(this.name)?.maker === nobody) return this.#show(nobodySignedIn);
     const turns = tabs.takeTurns({
       space: replica.space,
       signal: link.signal,

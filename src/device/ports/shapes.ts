@@ -21,7 +21,10 @@ export type Addresses = string | readonly string[] | (() => Promise<readonly str
 
 /** The options of `openDevice`. */
 export interface DeviceOptions extends Pick<ClientOptions, 'credentials' | 'fetch' | 'headers' | 'onFault'> {
-  /** Gives the person's token from an identity provider, in place of passwords and cookies. Reads and writes need none. */
+  /**
+   * Gives the person's token from an identity provider, in place of passwords and cookies. The device uses it from `signIn()` until
+   * `signOut()`. Reads and writes need none.
+   */
   readonly token?: TokenSource;
   /** Tells the devices of one origin apart. Default `tercet`. */
   readonly name?: string;

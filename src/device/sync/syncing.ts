@@ -1,6 +1,6 @@
 /** Keeps one replica in sync, in the tab that has the turn. core/pace.ts decides what happens next. */
 
-import { NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { hasStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { isUnsent } from '../core/entry.ts';
 import { firstPace, type PaceEvent, stepPace, type Trouble, troubleOf, type Work } from '../core/pace.ts';
@@ -20,6 +20,13 @@ export interface Standing extends Pick<Trouble, 'error' | 'status'> {
   /** The keys of edits that a node has answered, although the replica has no room to say so. */
   readonly answered?: readonly string[];
 }
+
+export const nobodySignedIn: Trouble = {
+  state: 'signed-out',
+  status: 401,
+  error: 'unauthorized',
+  reason: 'Nobody is signed in. Call signIn().',
+};
 
 const retryMsMin = 250;
 
@@ -116,7 +123,9 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
   function fail(work: Work, error: unknown): void {
     if (!signal.aborted) onFault(error);
     const reached = work === 'pull' ? pulling.reached : undefined;
-    const trouble = troubleFrom(error, reached !== undefined);
+    // The device sends no token before `signIn`, so the node's reason would mislead.
+    const awaitsSignIn = nodes.hasToken && nodes.user === undefined && hasStatus(error, 401);
+    const trouble = awaitsSignIn ? nobodySignedIn : troubleFrom(error, reached !== undefined);
     if (trouble.state === 'offline') outbox.delays.clear();
     // Another node may have to begin again.
     if (reached === 'progress') nodes.stayAt();
