@@ -145,7 +145,8 @@ async function add(argv: readonly string[]): Promise<string> {
 async function promote(argv: readonly string[]): Promise<string> {
   const { operands, values } = read(promoteFlags, argv, ['NAME']);
   const promoted = await promoteNode(asked(values), operands[0] ?? '', partnerIn(values));
-  return withWarning(`${promoted.name} is a ${promoted.kind}\n`, promoted.warning);
+  const names = [promoted.name, ...(values.get('with')?.slice(-1) ?? [])];
+  return withWarning(names.map((name) => `${name} is a ${promoted.kind}\n`).join(''), promoted.warning);
 }
 
 function partnerIn(values: Values): Beside {

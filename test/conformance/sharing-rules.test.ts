@@ -616,9 +616,12 @@ test('a restore brings the people and invitations of its time, and the templates
 
   await target.must('root', 'DELETE /_templates');
   const changed: string[] = [];
-  target.nodes[0]!.databases.onUpdate(({ name }) => changed.push(name));
+  const { databases } = target.nodes[0]!;
+  const hasTemplate = () =>
+    databases.has('_templates') && databases.get('_templates').read('_design/list').kind === 'found';
+  databases.onUpdate(({ name }) => changed.push(name === '_templates' && hasTemplate() ? 'list' : name));
   expect(await restore([file, ...at(target)])).toBe(0);
-  expect(changed.indexOf('_templates')).toBeGreaterThan(changed.lastIndexOf(db));
+  expect(changed.indexOf('list')).toBeGreaterThan(changed.lastIndexOf(db));
   expect(await target.people(db)).toEqual({ [anna]: 'manage', [reader]: 'read' });
   const ben = await target.addAccount('ben');
   await target.must(ben, `POST /${db}/_join`, { secret });
