@@ -3,6 +3,7 @@
 WebKit's own driver has only private windows, and cannot set a quota.
 """
 
+import faulthandler
 import glob
 import json
 import os
@@ -10,9 +11,11 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
 
 import gi
+
+# WebKit aborts without a word.
+faulthandler.enable()
 
 # This display ends with its last client.
 screen = subprocess.Popen(['Xvfb', '-displayfd', '1', '-terminate', '-nolisten', 'tcp', '-extension', 'GLX'], stdout=subprocess.PIPE)
@@ -82,11 +85,15 @@ def obey(id, command, tab=None, text=None):
         {'goto': lambda: view.load_uri(text), 'reload': view.reload, 'back': view.go_back, 'forward': view.go_forward}[command]()
 
 
-def listen():
-    for line in sys.stdin:
-        GLib.idle_add(lambda order: obey(**order), json.loads(line), priority=GLib.PRIORITY_DEFAULT)
-    os.killpg(0, signal.SIGKILL)
+def listen(*_):
+    # A buffer would hide the next command from the watch.
+    line = sys.stdin.buffer.raw.readline()
+    if not line.endswith(b'\n'):
+        os.killpg(0, signal.SIGKILL)
+    GLib.idle_add(lambda order: obey(**order), json.loads(line), priority=GLib.PRIORITY_DEFAULT)
+    return GLib.SOURCE_CONTINUE
 
 
-threading.Thread(target=listen).start()
+# Python must have no second thread. Its garbage collector runs on any, and WebKit aborts when another than the main one frees a view.
+GLib.io_add_watch(sys.stdin, GLib.PRIORITY_DEFAULT, GLib.IO_IN | GLib.IO_HUP, listen)
 Gtk.main()
