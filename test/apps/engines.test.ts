@@ -79,7 +79,9 @@ describe.each(engines.filter((engine) => engine !== 'chromium'))('%s', (engine) 
 
   if (engine === 'webkit')
     test('an app that has lost its storage offers a reload, and has the typed words afterwards', async () => {
-      const tab = await browser.open(`${stage.url}/memo/#${engine}`);
+      await stage.admin.database('notes').put({ _id: 'loss', text: 'A memo to type in' });
+      const tab = await browser.open(`${stage.url}/memo/#loss`);
+      await text(tab).toContain('A memo to type in');
       await text(tab).toContain('Synced');
       await (await browser.engine()).killNetwork!();
       await typeInto(tab, '.cm-content[contenteditable=true]', 'Typed after the loss');
