@@ -5,10 +5,10 @@
 
 import { randomUUID } from 'node:crypto';
 import { type Halving, sendInHalves } from '../files/halving.ts';
+import { callMsMax } from './restore-calls.ts';
 import type { BackedUpAttachment } from './restored-documents.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
-const callMsMax = 120_000;
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;

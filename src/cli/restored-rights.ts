@@ -18,10 +18,10 @@ import { adminsOnly } from '../database/settings.ts';
 import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
+import { call, pathOf, unlessMissing } from './restore-calls.ts';
 import { leavesTemplate } from './restored-replication.ts';
-import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+import type { RunningNode } from './running-node.ts';
 
-const callMsMax = 120_000;
 const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
 
 export interface RightsOutcome {
@@ -146,19 +146,4 @@ async function requireUpgraded(node: RunningNode): Promise<void> {
 
 function withoutMark({ tercet_restoring: _, ...security }: SecurityObject): SecurityObject {
   return security;
-}
-
-function pathOf(database: string): string {
-  return `/${encodeURIComponent(database)}`;
-}
-
-function call<Answer>(node: RunningNode, method: 'GET' | 'PUT' | 'DELETE', path: string, body?: object) {
-  return patiently(() => node.json<Answer>(method, path, { timeoutMs: callMsMax, ...(body && { body }) }));
-}
-
-function unlessMissing<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
-  return answer.catch((error: unknown) => {
-    if (error instanceof RunningNodeError && error.status === 404) return undefined;
-    throw error;
-  });
 }

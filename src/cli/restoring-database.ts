@@ -7,6 +7,7 @@ import type { Revision } from '../document/graph/revision.ts';
 import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import type { BackupLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
+import { call, pathOf, unlessMissing } from './restore-calls.ts';
 import { type Refusal, RestoreRequests, type SentDocument } from './restore-requests.ts';
 import { RestoredContents } from './restored-contents.ts';
 import {
@@ -26,7 +27,6 @@ import { patiently, type RunningNode, RunningNodeError } from './running-node.ts
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
-const callMsMax = 120_000;
 const refusalsShownMax = 5;
 
 /** The settings as the backup has them. */
@@ -82,7 +82,7 @@ export class RestoringDatabase {
   private constructor(node: RunningNode, options: RestoringOptions, { isNew, notes, rights }: Made) {
     this.#node = node;
     this.#options = options;
-    this.#path = `/${encodeURIComponent(options.name)}`;
+    this.#path = pathOf(options.name);
     this.#requests = new RestoreRequests(node, this.#path);
     this.#notes = notes;
     this.#isNew = isNew;
@@ -203,22 +203,12 @@ export class RestoringDatabase {
     await this.#send();
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
-    if (!this.#isNew && (await this.#isThere(path))) return;
+    if (!this.#isNew && (await unlessMissing(call(this.#node, 'GET', path))) !== undefined) return;
     const [refusal] = await this.#requests.write(
       [{ text, attachments: [], contents: Buffer.alloc(0) }],
       'revisions',
     );
     if (refusal !== undefined) this.#note(_id, 'refused', refusal);
-  }
-
-  async #isThere(path: string): Promise<boolean> {
-    try {
-      await call(this.#node, 'GET', path);
-      return true;
-    } catch (error) {
-      if (error instanceof RunningNodeError && error.answer?.status === 404) return false;
-      throw error;
-    }
   }
 }
 
@@ -232,13 +222,13 @@ interface Made {
 /** Makes the database with its settings, unless it exists. */
 async function make(node: RunningNode, options: RestoringOptions): Promise<Made> {
   const { ids, name, progress, replaces, rightsReport, settings } = options;
-  const path = `/${encodeURIComponent(name)}`;
+  const path = pathOf(name);
   const { revs_limit, purged_infos_limit } = settings;
   const isOutside = leavesTemplate(settings.database, name);
   const grown = await grownReplication(node, settings);
   const replication = isOutside ? withoutMerges(grown) : grown;
   const { owners: _, strategy, ...counts } = replication;
-  const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, JSON.stringify(value));
+  const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, value);
   const notes: string[] = [];
   const create = (wished: object) =>
     put('', { replication: wished }).then(
@@ -295,10 +285,4 @@ async function securityInUse(node: RunningNode, path: string): Promise<SecurityO
   if (!isDeepStrictEqual(security, defaultSettings.security)) return security;
   const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', path);
   return doc_count === 0 && doc_del_count === 0 ? undefined : security;
-}
-
-/** Repeating is safe, because joining revisions twice changes nothing. */
-function call<Answer>(node: RunningNode, method: 'GET' | 'PUT' | 'POST', path: string, content?: string) {
-  const options = { timeoutMs: callMsMax, ...(content !== undefined && { content }) };
-  return patiently(() => node.json<Answer>(method, path, options));
 }
