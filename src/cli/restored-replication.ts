@@ -1,10 +1,13 @@
 /** Chooses the replication settings with which a restore creates a database, and tells the operator where these may surprise. */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { SecurityObject } from '../database/model.ts';
 import { withOwnerMore } from '../leaderless/core/changing-owners.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { replicasDefault } from '../leaderless/core/presets.ts';
 import type { ShownCluster } from '../overview/core/status-answers.ts';
+import { databaseOf, isNamedAfter, userOf } from '../per-user/ownership.ts';
+import { perUserSettings } from '../per-user-settings.ts';
 import { parseSharedName, userTemplate } from '../sharing/names.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
@@ -17,6 +20,11 @@ interface BackedUp {
   readonly replication?: Replication;
   /** The number of owners that the database should have. Backups of releases before 0.5.0 lack it. */
   readonly n_wanted?: number;
+}
+
+export interface Original {
+  readonly database: string;
+  readonly security?: SecurityObject;
 }
 
 /** A restore into a larger cluster is a way of growing, so the counts are those that the database would have after growing in place. */
@@ -32,14 +40,16 @@ export async function grownReplication(
   return grown;
 }
 
-/**
- * Whether a copy under this name lacks the validation function and the quota that a template gives the original. A backup does not say
- * which prefix the databases of users had, so only the default one counts.
- */
-export function leavesTemplate(original: string, copy: string): boolean {
+/** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
+export function leavesTemplate({ database, security }: Original, copy: string): boolean {
+  // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
+  const user = security?.members.names.find((name) => isNamedAfter(database, name));
+  const prefix = user
+    ? database.slice(0, -databaseOf('', user).length)
+    : perUserSettings.database_prefix.standard;
   const templateOf = (name: string) =>
-    parseSharedName(name)?.template ?? (name.startsWith(`${userTemplate}-`) ? userTemplate : undefined);
-  return templateOf(original) !== undefined && templateOf(original) !== templateOf(copy);
+    parseSharedName(name)?.template ?? (userOf(prefix, name) === undefined ? undefined : userTemplate);
+  return templateOf(database) !== undefined && templateOf(database) !== templateOf(copy);
 }
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */

@@ -19,7 +19,7 @@ import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
 import { call, pathOf, unlessMissing } from './restore-calls.ts';
-import { leavesTemplate } from './restored-replication.ts';
+import { leavesTemplate, type Original } from './restored-replication.ts';
 import type { RunningNode } from './running-node.ts';
 
 const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
@@ -33,7 +33,7 @@ export interface RightsOutcome {
 
 interface RightsOptions {
   readonly name: string;
-  readonly settings: { readonly database: string; readonly security?: SecurityObject };
+  readonly settings: Original;
   /** Undefined: the whole database is restored. */
   readonly ids: ReadonlySet<string> | undefined;
 }
@@ -54,7 +54,7 @@ export class RestoredRights {
     this.#isWhole = ids === undefined;
     this.#backedUp = withoutMark(settings.security ?? adminsOnly);
     const isShared = hasManagers(this.#backedUp);
-    const isClosed = name !== settings.database && (isShared || leavesTemplate(settings.database, name));
+    const isClosed = name !== settings.database && (isShared || leavesTemplate(settings, name));
     this.#kind = isClosed ? 'closed' : 'given';
     this.#security = !isClosed ? this.#backedUp : isShared ? closedCopy : adminsOnly;
   }

@@ -224,7 +224,7 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
   const { ids, name, progress, replaces, rightsReport, settings } = options;
   const path = pathOf(name);
   const { revs_limit, purged_infos_limit } = settings;
-  const isOutside = leavesTemplate(settings.database, name);
+  const isOutside = leavesTemplate(settings, name);
   const grown = await grownReplication(node, settings);
   const replication = isOutside ? withoutMerges(grown) : grown;
   const { owners: _, strategy, ...counts } = replication;

@@ -321,33 +321,39 @@ test('a whole backup comes back into a cluster with fewer nodes, with its people
   expect((await alone.as('anna', `PUT /${db}/rum`, { by: 'ben' })).json.reason).toBe('not yours');
 }, 60_000);
 
-test('a whole restore merges no conflict that the template of private databases keeps open', async () => {
-  const open = () => openSharingWorld([undefined], { perUser: true });
-  const [from, to] = await Promise.all([open(), open()]);
-  onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
-  await from.setTemplate('userdb', { validate_doc_update: 'function () {}' });
-  const db = 'userdb-616e6e61';
-  await from.must('root', `PUT /${db}?strategy=multi-leader&resolver=merge`);
-  const docs = [
-    { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
-    { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
-    { _id: 'tea', _revisions: { start: 2, ids: ['c', 'a'] }, a: 0, b: 1 },
-  ];
-  await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
-  expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
-  expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
-  expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
+test.each(['userdb-', 'home-'])(
+  'no restore merges a conflict that the template of %s databases keeps open',
+  async (prefix) => {
+    const open = () => openSharingWorld([undefined], { perUser: true, perUserPrefix: prefix });
+    const [from, to] = await Promise.all([open(), open()]);
+    onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));
+    await from.setTemplate('userdb', { validate_doc_update: 'function () {}' });
+    const db = `${prefix}616e6e61`;
+    await from.must('root', `PUT /${db}?strategy=multi-leader&resolver=merge`);
+    const docs = [
+      { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
+      { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
+      { _id: 'tea', _revisions: { start: 2, ids: ['c', 'a'] }, a: 0, b: 1 },
+    ];
+    await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
+    expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
+    expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
+    expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
 
-  // A copy outside of the template has neither its function nor its quota.
-  await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
-  expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
-  expect(await run(restore, to.nodes[0]!, '--database', db, '--as', 'copy')).toEqual({
-    code: 0,
-    text: expect.stringContaining('merges no conflicts'),
-  });
-  expect(await to.must('root', 'GET /copy/tea?conflicts=true')).toMatchObject({ _conflicts: ['2-b'] });
-  expect((await to.must('root', 'GET /copy/_security')).members.names).toEqual([]);
-}, 60_000);
+    // A copy outside of the template has neither its function nor its quota.
+    await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
+    expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
+    for (const copy of ['copy', `${db}-old`]) {
+      expect(await run(restore, to.nodes[0]!, '--database', db, '--as', copy)).toEqual({
+        code: 0,
+        text: expect.stringContaining('merges no conflicts'),
+      });
+      expect(await to.must('root', `GET /${copy}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
+      expect((await to.must('root', `GET /${copy}/_security`)).members.names).toEqual([]);
+    }
+  },
+  60_000,
+);
 
 test('a node of an older release is left as it is, and the command names the remedy', async () => {
   await backUp();
