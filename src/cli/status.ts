@@ -17,8 +17,8 @@ const statusFlags = {
 } as const satisfies FlagTable;
 
 const story = `Shows the state of all nodes and regions. Exits with 1 when the cluster or a region has no leader, when a region does not
-answer another one, when --peers names nodes that are in different groups, or when a database cannot be read or has
-too few copies; otherwise with 0.`;
+answer another one, when --peers names nodes that are in different groups, or when a database cannot be read, is lost
+or half restored, or has too few copies; otherwise with 0.`;
 
 const closing = `  tercet status
   tercet status --url http://10.0.0.2:5984 --user anna:secret`;

@@ -72,7 +72,7 @@ export function wholeDocument(
 /**
  * The revision that a turn has just made, after the derived tombstones of recent merges before it. A replica that does
  * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
- * rule settles siblings. Empty when the body of an ordinary revision is no longer stored.
+ * rule settles siblings. Empty when the body of an ordinary revision is not stored.
  */
 export function wholeRevisionsInTurn(
   turn: Turn,
