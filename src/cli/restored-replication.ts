@@ -40,16 +40,20 @@ export async function grownReplication(
   return grown;
 }
 
-/** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
-export function leavesTemplate({ database, security }: Original, copy: string): boolean {
+/** The template that holds under this name, in the cluster of the original. */
+export function templateOf({ database, security }: Original, name = database): string | undefined {
   // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
-  const user = security?.members.names.find((name) => isNamedAfter(database, name));
+  const user = security?.members.names.find((member) => isNamedAfter(database, member));
   const prefix = user
     ? database.slice(0, -databaseOf('', user).length)
     : perUserSettings.database_prefix.standard;
-  const templateOf = (name: string) =>
-    parseSharedName(name)?.template ?? (userOf(prefix, name) === undefined ? undefined : userTemplate);
-  return templateOf(database) !== undefined && templateOf(database) !== templateOf(copy);
+  return parseSharedName(name)?.template ?? (userOf(prefix, name) === undefined ? undefined : userTemplate);
+}
+
+/** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
+export function leavesTemplate(original: Original, copy: string): boolean {
+  const template = templateOf(original);
+  return template !== undefined && template !== templateOf(original, copy);
 }
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */

@@ -5,7 +5,7 @@
  *     is in use, or is replaced                    the rights that it has now
  *     is missing, or empty and closed              those of the backup
  *     is a copy (`--as`) of a shared database      no people, because it would appear in their apps
- *     is a copy outside of its template            no people, because neither rule nor quota would hold them
+ *     is a copy of a user's database               no people, because it is another user's, or has neither rule nor quota
  *
  * Users stay out of a database that gets rights, until it has all its documents.
  */
@@ -19,7 +19,7 @@ import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
 import { call, pathOf, unlessMissing } from './restore-calls.ts';
-import { leavesTemplate, type Original } from './restored-replication.ts';
+import { type Original, templateOf } from './restored-replication.ts';
 import type { RunningNode } from './running-node.ts';
 
 const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
@@ -54,7 +54,7 @@ export class RestoredRights {
     this.#isWhole = ids === undefined;
     this.#backedUp = withoutMark(settings.security ?? adminsOnly);
     const isShared = hasManagers(this.#backedUp);
-    const isClosed = name !== settings.database && (isShared || leavesTemplate(settings, name));
+    const isClosed = name !== settings.database && (isShared || templateOf(settings) !== undefined);
     this.#kind = isClosed ? 'closed' : 'given';
     this.#security = !isClosed ? this.#backedUp : isShared ? closedCopy : adminsOnly;
   }

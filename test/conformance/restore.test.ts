@@ -351,6 +351,17 @@ test.each(['userdb-', 'home-'])(
       expect(await to.must('root', `GET /${copy}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
       expect((await to.must('root', `GET /${copy}/_security`)).members.names).toEqual([]);
     }
+
+    // The template holds in the database of another user, where the first one has no business.
+    const ofBen = `${prefix}62656e`;
+    expect(await run(restore, to.nodes[0]!, '--database', db, '--as', ofBen)).toEqual({
+      code: 0,
+      text: expect.stringContaining('is a copy that only admins may use'),
+    });
+    expect((await to.must('root', `GET /${ofBen}/_security`)).members.names).toEqual([]);
+    expect(await to.must('root', `GET /${ofBen}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
+    await to.addAccount('ben');
+    await expect.poll(() => to.status('ben', `GET /${ofBen}/tea`), patience).toBe(200);
   },
   60_000,
 );
