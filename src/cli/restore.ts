@@ -12,6 +12,7 @@ import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
 import { RestoreReport } from './restore-report.ts';
 import { RestoreRequests } from './restore-requests.ts';
+import { requireUserTemplate } from './restored-replication.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
 import { RightsReport } from './rights-report.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
@@ -77,7 +78,7 @@ export async function restore(argv: readonly string[]): Promise<number> {
   try {
     return await withBackupFile(operands[0] ?? '', async (path) => {
       const gaps = new BackupGaps();
-      const names = await check(path, wish, gaps);
+      const names = await check(path, node, wish, gaps);
       // A node of an older release has to refuse before any database is made and closed to its members.
       await new RestoreRequests(node, '/_users').probe();
       const report = new RestoreReport(progress, names.length);
@@ -133,20 +134,29 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
 /** Reads the whole file before anything is written, so a damaged one changes nothing. @returns the databases to restore */
 async function check(
   path: string,
-  { database, ids, progress, replaces, rightsReport, withReplications }: Wish,
+  node: RunningNode,
+  { as, database, ids, progress, replaces, rightsReport, withReplications }: Wish,
   gaps: BackupGaps,
 ): Promise<string[]> {
   const names: string[] = [];
   const unseen = new Set(ids);
   let documents = 0;
+  let chosen: DatabaseSettings | undefined;
+  let hasUserFunction = false;
   for await (const line of linesIn(path)) {
     gaps.take(line);
     if (line.kind === 'database') {
-      const { database: name, security } = parseLine<DatabaseSettings>(line);
+      const settings = parseLine<DatabaseSettings>(line);
+      const { database: name, security } = settings;
+      if (name === database) chosen = settings;
       names.push(name);
       if (security !== undefined) rightsReport.noteBackedUp(name, security);
     }
     if (line.kind !== 'doc') continue;
+    if (names.at(-1) === templatesDatabase) {
+      const { doc } = parseLine<{ readonly doc: Readonly<Record<string, unknown>> }>(line);
+      hasUserFunction ||= doc._id === `_design/${userTemplate}` && doc.validate_doc_update !== undefined;
+    }
     if (unseen.size > 0 && names.at(-1) === database) {
       const { doc } = parseLine<{ readonly doc: { readonly _id: string; readonly _deleted?: true } }>(line);
       if (doc._deleted !== true) unseen.delete(doc._id);
@@ -159,7 +169,8 @@ async function check(
   const [lack] = gaps.lacks(database);
   if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${lack}`);
-  if (!names.includes(database)) throw noSuchDatabase(database, names);
+  if (chosen === undefined) throw noSuchDatabase(database, names);
+  if (hasUserFunction) await requireUserTemplate(node, chosen, as ?? database);
   if (unseen.size === 0) return names.filter((name) => name === database);
   const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
   throw new OptionsError(

@@ -1,6 +1,8 @@
 /** Chooses the replication settings with which a restore creates a database, and tells the operator where these may surprise. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { OptionsError } from '../config.ts';
+import { templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { withOwnerMore } from '../leaderless/core/changing-owners.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
@@ -9,6 +11,7 @@ import type { ShownCluster } from '../overview/core/status-answers.ts';
 import { databaseOf, isNamedAfter, userOf } from '../per-user/ownership.ts';
 import { perUserSettings } from '../per-user-settings.ts';
 import { parseSharedName, userTemplate } from '../sharing/names.ts';
+import { call, unlessMissing } from './restore-calls.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const timeoutMs = 10_000;
@@ -58,9 +61,34 @@ export function leavesTemplate(original: Original, copy: string): boolean {
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
 export function withoutMerges(replication: Replication): Replication {
-  const { n, resolver } = replication;
-  if (resolver !== 'merge' && resolver !== 'text') return replication;
-  return { ...replication, resolver: n === undefined ? 'keep' : 'siblings' };
+  if (!merges(replication)) return replication;
+  return { ...replication, resolver: replication.n === undefined ? 'keep' : 'siblings' };
+}
+
+function merges({ resolver }: Replication): boolean {
+  return resolver === 'merge' || resolver === 'text';
+}
+
+/**
+ * For one database of a backup whose template of users has a validation function. A cluster that never had this template
+ * would merge the conflicts that the function keeps open. @throws OptionsError
+ */
+export async function requireUserTemplate(
+  node: RunningNode,
+  original: Original & BackedUp,
+  name: string,
+): Promise<void> {
+  if (templateOf(original, name) !== userTemplate || !merges(original.replication ?? {})) return;
+  // A template that an admin has deleted has a value too.
+  const keys = encodeURIComponent(JSON.stringify([`_design/${userTemplate}`]));
+  type Listed = { readonly rows: readonly { readonly value?: object }[] };
+  const listed = await unlessMissing(
+    call<Listed>(node, 'GET', `/${templatesDatabase}/_all_docs?keys=${keys}`),
+  );
+  if (listed?.rows[0]?.value === undefined)
+    throw new OptionsError(
+      `Restore ${templatesDatabase} first: without the validation function of its template, ${name} would merge conflicts that have to stay open.`,
+    );
 }
 
 /** Describes the settings that a replacement changes. Undefined when there are none, or when the database cannot be asked. */

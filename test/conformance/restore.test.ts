@@ -330,6 +330,7 @@ test.each(['userdb-', 'home-'])(
     await from.setTemplate('userdb', { validate_doc_update: 'function () {}' });
     const db = `${prefix}616e6e61`;
     await from.must('root', `PUT /${db}?strategy=multi-leader&resolver=merge`);
+    await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
     const docs = [
       { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
       { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
@@ -337,12 +338,14 @@ test.each(['userdb-', 'home-'])(
     ];
     await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
     expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
+    await expect(run(restore, to.nodes[0]!, '--database', db)).rejects.toThrow('Restore _templates first');
+    expect(await to.status('root', `GET /${db}`)).toBe(404);
     expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
     expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
 
+    expect(await run(restore, to.nodes[0]!, '--database', db)).toEqual(succeeded);
+
     // A copy outside of the template has neither its function nor its quota.
-    await from.must('root', `PUT /${db}/_security`, { members: { names: ['anna'] } });
-    expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
     for (const copy of ['copy', `${db}-old`]) {
       expect(await run(restore, to.nodes[0]!, '--database', db, '--as', copy)).toEqual({
         code: 0,
@@ -362,6 +365,11 @@ test.each(['userdb-', 'home-'])(
     expect(await to.must('root', `GET /${ofBen}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
     await to.addAccount('ben');
     await expect.poll(() => to.status('ben', `GET /${ofBen}/tea`), patience).toBe(200);
+
+    // An admin who has deleted the template wants none.
+    const { _rev } = await to.must('root', 'GET /_templates/_design/userdb');
+    await to.must('root', `DELETE /_templates/_design/userdb?rev=${_rev}`);
+    expect(await run(restore, to.nodes[0]!, '--database', db)).toEqual(succeeded);
   },
   60_000,
 );
