@@ -186,6 +186,9 @@ describe('the rights of a person', () => {
     expect(ben.notes.sync.refused).toMatchObject([{ document: { text: 'tea and milk' }, reason: no.reason }]);
     expect((await ben.notes.get('a'))?.text).toBe('tea');
     await remote.remove((await remote.get(onlyAnn._id))!);
+    for (const call of [ben.notes.retry, ben.notes.dismiss])
+      await expect(call('a' as never)).rejects.toThrow('an item of sync.refused');
+    await expect(ben.notes.discard(ben.notes.sync.refused[0] as never)).rejects.toThrow('must be a text');
     await ben.notes.retry(ben.notes.sync.refused[0]!);
     await expect.poll(() => ann.notes.get('a')).toMatchObject({ text: 'tea and milk' });
     expect(ben.notes.sync.refused).toEqual([]);

@@ -90,7 +90,9 @@ describe.each(Object.entries(layouts))('%s', (_, regions) => {
     const token = vi.fn(() => tokenFor(ann));
     const { device } = world.device(ann, { token });
     const notes = device.database(name);
-    for (const each of [notes, device.database(device.newDatabase('single-leader'))]) {
+    // The private database of a first-time user does not exist before the sign-in.
+    const missing = device.database(`missing-${ann}`);
+    for (const each of [notes, missing, device.database(device.newDatabase('single-leader'))]) {
       await each.put({ _id: 'early' });
       await expect
         .poll(() => each.sync)
@@ -100,6 +102,7 @@ describe.each(Object.entries(layouts))('%s', (_, regions) => {
     expect(token).not.toHaveBeenCalled();
     await device.signIn();
     await expect.poll(() => idsIn(world.root.database(name))).toEqual(['early']);
+    await expect.poll(() => missing.sync.state).toBe('denied');
   });
 });
 

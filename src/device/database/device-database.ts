@@ -13,7 +13,7 @@ import type { DeviceDatabase, Permission, SyncStatus } from '../ports/shapes.ts'
 import type { Link } from '../sync/link.ts';
 import { deadlineMsDefault, documentCalls } from './document-calls.ts';
 import { OpenDraft } from './draft.ts';
-import { checkedBody, checkId } from './input.ts';
+import { checkedBody, checkedRefused, checkId } from './input.ts';
 import { type OpenDatabase, signedOut } from './open-database.ts';
 import type { SharingCalls } from './sharing.ts';
 
@@ -138,13 +138,15 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
       return database.documentOf(id, sideAfter(entry, rev)!);
     },
 
-    async dismiss({ id, rev }) {
+    async dismiss(refused) {
+      const { id, rev } = checkedRefused(refused);
       await database.writer()((replica) =>
         replica.changeEntry(id, (entry) => ({ entry: dismissed(entry, rev) })),
       );
     },
 
-    async retry({ id, rev }) {
+    async retry(refused) {
+      const { id, rev } = checkedRefused(refused);
       const store = database.writer();
       const { retried } = await database.onDemand();
       await store((replica) =>
@@ -163,6 +165,7 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
     },
 
     async discard(id) {
+      checkId(id);
       const store = database.writer();
       await flush();
       await store((replica) =>

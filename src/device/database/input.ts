@@ -21,6 +21,11 @@ export function checkId(id: string): void {
   documentPath(id);
 }
 
+export function checkedRefused<Item extends { readonly id: string }>(item: Item): Item {
+  if (typeof item?.id !== 'string') throw refusal('This call takes an item of sync.refused.');
+  return item;
+}
+
 export function checkedBody(document: unknown): string {
   if (!isJsonObject(document)) throw refusal('Document must be a JSON object');
   const unknown = Object.keys(document).find((name) => unknownMember.test(name));

@@ -123,8 +123,9 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
   function fail(work: Work, error: unknown): void {
     if (!signal.aborted) onFault(error);
     const reached = work === 'pull' ? pulling.reached : undefined;
-    // The device sends no token before `signIn`, so the node's reason would mislead.
-    const awaitsSignIn = nodes.hasToken && nodes.user === undefined && hasStatus(error, 401);
+    // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
+    const awaitsSignIn =
+      nodes.hasToken && nodes.user === undefined && (hasStatus(error, 401) || hasStatus(error, 404));
     const trouble = awaitsSignIn ? nobodySignedIn : troubleFrom(error, reached !== undefined);
     if (trouble.state === 'offline') outbox.delays.clear();
     // Another node may have to begin again.
