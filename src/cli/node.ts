@@ -119,14 +119,17 @@ async function list(argv: readonly string[]): Promise<string> {
  * shown.
  */
 async function nodesFrom(node: RunningNode): Promise<ShownNodes> {
-  const ask = (at: RunningNode) => at.json<ShownNodes>('GET', '/_cluster/nodes', { timeoutMs: listMsMax });
-  const shown = await ask(node);
+  const shown = await shownBy(node);
   const url = shown.nodes.find(({ name }) => name === shown.leader)?.url ?? node.url;
   if (url === node.url) return shown;
-  return ask(node.at(url)).catch((error) => {
+  return shownBy(node.at(url)).catch((error) => {
     if (error instanceof RunningNodeError) return shown;
     throw error;
   });
+}
+
+function shownBy(node: RunningNode): Promise<ShownNodes> {
+  return node.json('GET', '/_cluster/nodes', { timeoutMs: listMsMax });
 }
 
 async function add(argv: readonly string[]): Promise<string> {
@@ -136,10 +139,22 @@ async function add(argv: readonly string[]): Promise<string> {
     throw new OptionsError('A node is either a learner or a witness: keep one of --learner and --witness.');
   }
   const kind = values.has('witness') ? 'witness' : 'learner';
-  const added = await addNode(asked(values), { name, url, kind }, partnerIn(values));
-  const next =
-    kind === 'learner' ? `; once it has caught up, make it a voter with: tercet node promote ${name}` : '';
+  const at = asked(values);
+  const next = kind === 'learner' ? nextStep(name, await shownBy(at)) : '';
+  const added = await addNode(at, { name, url, kind }, partnerIn(values));
   return withWarning(`${added.name} is a ${added.kind} at ${added.url ?? url}${next}\n`, added.warning);
+}
+
+/** Two voters stop when either fails, so a single one gets two more at once. */
+function nextStep(learner: string, { nodes }: ShownNodes): string {
+  const others = nodes.filter(({ name }) => name !== learner);
+  const advice = `make it a voter with: tercet node promote ${learner}`;
+  if (others.filter(({ kind }) => kind !== 'learner').length !== 1)
+    return `; once it has caught up, ${advice}`;
+  const partner = others.find(({ kind }) => kind === 'learner');
+  return partner === undefined
+    ? `; two voters stop when either fails, so add a third node, and then ${advice} --with NAME`
+    : `; once it has caught up, ${advice} --with ${partner.name}`;
 }
 
 async function promote(argv: readonly string[]): Promise<string> {

@@ -1,6 +1,6 @@
 /** `tercet node` against nodes that answer what the test says; without a process, of which it needs nothing. */
 
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { node } from '../../src/cli/node.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
@@ -59,7 +59,7 @@ it('adds, promotes and removes, each with a line that says what is so now', asyn
   const add = ['add', 'n4=http://127.0.0.1:4'];
   expect(await said('stdout', add)).toEqual({
     code: 0,
-    text: 'n4 is a learner at http://127.0.0.1:4; once it has caught up, make it a voter with: tercet node promote n4\n',
+    text: 'n4 is a learner at http://127.0.0.1:4; once it has caught up, make it a voter with: tercet node promote n4 --with n2\n',
   });
   for (const words of [
     [...add, '--witness'],
@@ -74,6 +74,16 @@ it('adds, promotes and removes, each with a line that says what is so now', asyn
     'promote n4',
     'remove n4',
   ]);
+});
+
+it.each([
+  [['voter'], 'add a third node, and then make it a voter with: tercet node promote n4 --with NAME\n'],
+  [['voter', 'witness', 'learner'], 'caught up, make it a voter with: tercet node promote n4\n'],
+] as const)('advises no promotion that leaves two voters (%j)', async (kinds, advice) => {
+  const { status } = follower.group;
+  onTestFinished(() => void Object.assign(follower.group, { status }));
+  follower.group.status = { members: kinds.map((kind, at) => ({ name: `n${at + 1}`, id: `${at}`, kind })) };
+  expect((await said('stdout', ['add', 'n4=http://127.0.0.1:4'])).text).toContain(advice);
 });
 
 it('passes a refusal on in one line', async () => {
