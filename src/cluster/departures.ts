@@ -205,6 +205,11 @@ function explained(node: string, verdict: Verdict): 'copied' | 'silent' | Tercet
         'precondition_failed',
         `${node} alone holds ${someNames(verdict.databases)}, which would be lost: make another node an owner too (PUT /${verdict.databases[0]}/_replication with "owners"), delete it, or force the removal.`,
       );
+    case 'only_owner_silent':
+      return failure(
+        'precondition_failed',
+        `${node} does not answer, and alone holds ${someNames(verdict.databases)}: bring it back. If its disk is lost, force the removal, and run "tercet restore FILE --database NAME --replace" for each database.`,
+      );
     case 'uncopied':
       return failure(
         'precondition_failed',

@@ -87,7 +87,10 @@ export interface Lack extends Pick<Extent, 'database' | 'error' | 'passedOver'> 
 /** The reason why a node stays. */
 export type Obstacle =
   | { readonly kind: 'needed'; readonly reason: string }
-  | { readonly kind: 'only_owner' | 'owners_behind' | 'uncopied'; readonly databases: readonly string[] }
+  | {
+      readonly kind: 'only_owner' | 'only_owner_silent' | 'owners_behind' | 'uncopied';
+      readonly databases: readonly string[];
+    }
   /** `missing`: documents cannot be copied, so it does not help to ask again. */
   | { readonly kind: 'behind' | 'missing'; readonly lacks: readonly Lack[] };
 
@@ -114,7 +117,10 @@ export function* foresee(node: string): Steps<Verdict> {
 }
 
 function* check(node: string, { isLinked, staying }: View): Steps<Verdict> {
-  if (!isLinked) return (yield* checkOwners([])) ?? { kind: 'silent' };
+  if (!isLinked) {
+    const owners = yield* checkOwners([]);
+    return owners?.kind === 'only_owner' ? { ...owners, kind: 'only_owner_silent' } : { kind: 'silent' };
+  }
   const [has] = yield* ask([node], { op: 'extent', leaves: true });
   if (has === undefined) return unsaid(node);
   const obstacle = needIn(has) ?? (yield* checkOwners(staying)) ?? (yield* checkOwnDatabases(has, staying));
