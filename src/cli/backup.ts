@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { OptionsError } from '../config.ts';
 import { codeOf } from '../store/data-directory.ts';
+import { exitWithGaps } from './backup-gaps.ts';
 import { askMsMax, BackupParts, type Gathered } from './backup-parts.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
@@ -27,9 +28,6 @@ const closing = `  tercet backup tercet.backup --url http://10.0.0.1:5984 --user
 
 docs/operating/backup.md says more.`;
 
-/** 1 is a failure, and 2 a wrong command line. */
-const exitWithGaps = 3;
-
 /** @returns the exit code @throws OptionsError */
 export async function backup(argv: readonly string[]): Promise<number> {
   const read = readFlags(backupFlags, argv, ['FILE']);
@@ -41,9 +39,9 @@ export async function backup(argv: readonly string[]): Promise<number> {
   const node = runningNode(read.values, process.env);
   const progress = progressOn(process.stderr, () => performance.now());
   const database = read.values.get('database')?.[0];
-  // The earlier backup may have the last copy of the data that this one lacks.
-  const beside = file !== '-' && existsSync(file) ? `${file}.incomplete` : file;
-  const pathFor = ({ gaps }: Gathered) => (gaps.lacks().length > 0 ? beside : file);
+  // An earlier backup may have the last copy of the data that this one lacks.
+  const pathFor = ({ gaps }: Gathered) =>
+    file !== '-' && gaps.lacks().length > 0 ? `${file}.incomplete` : file;
   try {
     const write = (target: Writable) => writeBackup(node, database, { target, progress });
     const told =
@@ -51,7 +49,7 @@ export async function backup(argv: readonly string[]): Promise<number> {
     progress.print(
       `${told.documents.toLocaleString('en')} documents of ${told.databases.toLocaleString('en')} databases are in ${file === '-' ? 'the backup' : pathFor(told)}`,
     );
-    if (pathFor(told) !== file) progress.print(`${file} stays as it was.`);
+    if (pathFor(told) !== file && existsSync(file)) progress.print(`${file} stays as it was.`);
     const gaps = told.gaps.sentences();
     for (const sentence of gaps) progress.print(sentence);
     if (gaps.length > 0) return exitWithGaps;

@@ -2,17 +2,17 @@
 
 import { OptionsError } from '../config.ts';
 import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
-import { nearest } from '../nearest-name.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { userTemplate } from '../sharing/names.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';
-import { BackupGaps } from './backup-gaps.ts';
+import { BackupGaps, exitWithGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
+import { checkRestore, type Wish } from './restore-check.ts';
+import { noteBeginning, noteEnd } from './restore-note.ts';
 import { RestoreReport } from './restore-report.ts';
 import { RestoreRequests } from './restore-requests.ts';
-import { requireUserTemplate } from './restored-replication.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
 import { RightsReport } from './rights-report.ts';
 import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
@@ -38,7 +38,8 @@ const story = `Puts a file of "tercet backup" into a running cluster. The file i
 Documents are joined into databases that exist: newer revisions there stay, and restoring twice changes nothing. "-" is standard
 input.
 
-Exits with 0 when all is restored, with 1 when a node fails or refuses documents, and with 2 for a wrong command or a damaged file.`;
+Exits with 0 when all is restored, with 3 when the backup lacks data, with 1 when a node fails or refuses documents, and with 2 for a
+wrong command or a damaged file.`;
 
 const closing = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet restore tercet.backup --database calendar --as calendar-of-monday
@@ -49,20 +50,6 @@ docs/operating/backup.md says more.`;
 /** Databases up to this size are read into memory and restored side by side, so that they share the waits for disks and peers. */
 const smallBytesMax = 262_144;
 const smallAtOnce = 32;
-const namesShownMax = 20;
-
-interface Wish {
-  readonly database: string | undefined;
-  readonly as: string | undefined;
-  /** Undefined: all documents. */
-  readonly ids: ReadonlySet<string> | undefined;
-  readonly revives: boolean;
-  readonly overwrites: boolean;
-  readonly replaces: boolean;
-  readonly withReplications: boolean;
-  readonly rightsReport: RightsReport;
-  readonly progress: Progress;
-}
 
 /** @returns the exit code @throws OptionsError */
 export async function restore(argv: readonly string[]): Promise<number> {
@@ -78,18 +65,24 @@ export async function restore(argv: readonly string[]): Promise<number> {
   try {
     return await withBackupFile(operands[0] ?? '', async (path) => {
       const gaps = new BackupGaps();
-      const names = await check(path, node, wish, gaps);
+      const names = await checkRestore(path, node, wish, gaps);
       // A node of an older release has to refuse before any database is made and closed to its members.
       await new RestoreRequests(node, '/_users').probe();
       const report = new RestoreReport(progress, names.length);
+      const targets = names.map((name) => wish.as ?? name);
+      // Chosen documents leave no database half restored, and complete none.
+      const isWhole = wish.ids === undefined && targets.length > 0;
+      if (isWhole && !wish.replaces) await noteBeginning(node, targets);
       if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, node, wish);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
+      if (isWhole) await noteEnd(node, targets);
       report.end();
       await wish.rightsReport.lookUpRevived(node);
       for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
       if (wish.ids !== undefined && !wish.overwrites && report.has('newer'))
         progress.print('--overwrite sets a newer document back to the content of the backup.');
-      return report.has('refused') ? 1 : 0;
+      if (report.has('refused')) return 1;
+      return isWhole && gaps.lacks(wish.database).length > 0 ? exitWithGaps : 0;
     });
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
@@ -129,61 +122,6 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
     withReplications: values.has('replications'),
     progress,
   };
-}
-
-/** Reads the whole file before anything is written, so a damaged one changes nothing. @returns the databases to restore */
-async function check(
-  path: string,
-  node: RunningNode,
-  { as, database, ids, progress, replaces, rightsReport, withReplications }: Wish,
-  gaps: BackupGaps,
-): Promise<string[]> {
-  const names: string[] = [];
-  const unseen = new Set(ids);
-  let documents = 0;
-  let chosen: DatabaseSettings | undefined;
-  let hasUserFunction = false;
-  for await (const line of linesIn(path)) {
-    gaps.take(line);
-    if (line.kind === 'database') {
-      const settings = parseLine<DatabaseSettings>(line);
-      const { database: name, security } = settings;
-      if (name === database) chosen = settings;
-      names.push(name);
-      if (security !== undefined) rightsReport.noteBackedUp(name, security);
-    }
-    if (line.kind !== 'doc') continue;
-    if (names.at(-1) === templatesDatabase) {
-      const { doc } = parseLine<{ readonly doc: Readonly<Record<string, unknown>> }>(line);
-      hasUserFunction ||= doc._id === `_design/${userTemplate}` && doc.validate_doc_update !== undefined;
-    }
-    if (unseen.size > 0 && names.at(-1) === database) {
-      const { doc } = parseLine<{ readonly doc: { readonly _id: string; readonly _deleted?: true } }>(line);
-      if (doc._deleted !== true) unseen.delete(doc._id);
-    }
-    documents += 1;
-    if (documents % 10_000 === 0)
-      progress.show(`Checking the backup: ${documents.toLocaleString('en')} documents`);
-  }
-  if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
-  const [lack] = gaps.lacks(database);
-  if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
-    throw new OptionsError(`The backup lacks ${lack}`);
-  if (chosen === undefined) throw noSuchDatabase(database, names);
-  if (hasUserFunction) await requireUserTemplate(node, chosen, as ?? database);
-  if (unseen.size === 0) return names.filter((name) => name === database);
-  const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
-  throw new OptionsError(
-    `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
-  );
-}
-
-function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
-  const missing = `The backup has no database ${wanted}`;
-  if (names.length <= namesShownMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
-  const near = nearest(wanted, names);
-  const end = near === undefined ? '.' : `: did you mean ${near}?`;
-  return new OptionsError(`${missing} among its ${names.length.toLocaleString('en')}${end}`);
 }
 
 /**

@@ -11,7 +11,7 @@ import type { ShownCluster } from '../overview/core/status-answers.ts';
 import { databaseOf, isNamedAfter, userOf } from '../per-user/ownership.ts';
 import { perUserSettings } from '../per-user-settings.ts';
 import { parseSharedName, userTemplate } from '../sharing/names.ts';
-import { call, unlessMissing } from './restore-calls.ts';
+import { call, pathOf, unlessMissing } from './restore-calls.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const timeoutMs = 10_000;
@@ -88,6 +88,21 @@ export async function requireUserTemplate(
   if (listed?.rows[0]?.value === undefined)
     throw new OptionsError(
       `Restore ${templatesDatabase} first: without the validation function of its template, ${name} would merge conflicts that have to stay open.`,
+    );
+}
+
+/** For a copy that has an open conflict. A database that exists keeps its resolver, also outside of the template. @throws OptionsError */
+export async function requireNoMerges(
+  node: RunningNode,
+  original: Original,
+  copy: string,
+  conflictId: string,
+): Promise<void> {
+  if (!leavesTemplate(original, copy)) return;
+  const present = await unlessMissing(call<Replication>(node, 'GET', `${pathOf(copy)}/_replication`));
+  if (present !== undefined && merges(present))
+    throw new OptionsError(
+      `${copy} would merge the conflict of ${JSON.stringify(conflictId)}, without the rule of the template of ${original.database}: restore under a new name.`,
     );
 }
 

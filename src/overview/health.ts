@@ -1,5 +1,7 @@
 /** The figures of this node that the overview has beside its status. */
 
+import { isHalfRestored, readRestoreNotes } from '../database/unfinished-restores.ts';
+import { TercetError } from '../errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
@@ -9,7 +11,7 @@ import type { CountedNeed, Health, Need, Placement, SomeDatabases } from './core
 import { namesMax } from './core/shortfalls.ts';
 import { sparing } from './sparing.ts';
 
-const roomMsMax = 100;
+const diskMsMax = 100;
 const noDatabases: SomeDatabases = { databases: 0, names: [] };
 
 interface HealthContext {
@@ -20,23 +22,30 @@ interface HealthContext {
 
 export function healthReader({ clock, services, transport }: HealthContext): () => Promise<Health> {
   const { leaderless, node, replications } = services;
+  let restoreNotes: ReadonlySet<string> = new Set();
   const counted = sparing({ clock, databases: services.databases }, () => ({
     ...ofDatabases(services),
     ...copiesOf(services),
-    ...incompleteIn(services),
+    ...incompleteIn(services, restoreNotes),
     counted_at: new Date(clock.now()).toISOString(),
   }));
   let room: Health['room'] = null;
   let measuring: Promise<void> | undefined;
   const measure = async () => {
+    restoreNotes = await readRestoreNotes(services.databases).catch((error: unknown) => {
+      // The status reports a failing disk by itself, and has to answer then.
+      if (error instanceof TercetError) return restoreNotes;
+      throw error;
+    });
     const told = await node.diskRoom?.();
     room = told ? { free_bytes: told.freeBytes, size_bytes: told.sizeBytes } : null;
-    measuring = undefined;
   };
   return async () => {
     // A silent disk keeps a thread for each question, so it gets only one.
-    measuring ??= measure();
-    await within(clock, roomMsMax, measuring);
+    measuring ??= measure().finally(() => {
+      measuring = undefined;
+    });
+    await within(clock, diskMsMax, measuring);
     const hints = [...(leaderless?.figures().hintsPending.values() ?? [])];
     return {
       room,
@@ -108,7 +117,10 @@ function copiesOf({ databases, leaderless, owners }: Services): Pick<Health, 'lo
   return { local, placements: [...placements.values()] };
 }
 
-function incompleteIn({ databases }: Services): Pick<Health, 'lost' | 'restoring'> {
+function incompleteIn(
+  { databases }: Services,
+  restoreNotes: ReadonlySet<string>,
+): Pick<Health, 'lost' | 'restoring'> {
   const open = databases
     .names()
     .map((name) => databases.get(name))
@@ -117,7 +129,7 @@ function incompleteIn({ databases }: Services): Pick<Health, 'lost' | 'restoring
     open.filter(isSo).reduce((some, { name }) => withDatabase(some, name), noDatabases);
   return {
     lost: where(({ hasLostData }) => hasLostData),
-    restoring: where((database) => database.security().tercet_restoring === true),
+    restoring: where((database) => isHalfRestored(database, restoreNotes)),
   };
 }
 

@@ -335,6 +335,8 @@ test.each(['userdb-', 'home-'])(
       { _id: 'tea', _revisions: { start: 1, ids: ['a'] }, a: 0, b: 0 },
       { _id: 'tea', _revisions: { start: 2, ids: ['b', 'a'] }, a: 1, b: 0 },
       { _id: 'tea', _revisions: { start: 2, ids: ['c', 'a'] }, a: 0, b: 1 },
+      { _id: 'rum', _revisions: { start: 1, ids: ['a'] } },
+      { _id: 'rum', _revisions: { start: 1, ids: ['b'] }, _deleted: true },
     ];
     await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
     expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
@@ -354,6 +356,16 @@ test.each(['userdb-', 'home-'])(
       expect(await to.must('root', `GET /${copy}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
       expect((await to.must('root', `GET /${copy}/_security`)).members.names).toEqual([]);
     }
+
+    await to.must('root', 'PUT /merging?strategy=multi-leader&resolver=merge');
+    const intoMerging = (...words: string[]) =>
+      run(restore, to.nodes[0]!, '--database', db, '--as', 'merging', ...words);
+    await expect(intoMerging()).rejects.toThrow('merging would merge the conflict of "tea"');
+    expect(await to.status('root', 'GET /merging/tea')).toBe(404);
+    expect(await intoMerging('--document', 'rum')).toEqual(succeeded);
+    expect(await intoMerging('--replace')).toEqual(succeeded);
+    expect(await intoMerging()).toEqual(succeeded);
+    expect(await to.must('root', 'GET /merging/tea?conflicts=true')).toMatchObject({ _conflicts: ['2-b'] });
 
     // The template holds in the database of another user, where the first one has no business.
     const ofBen = `${prefix}62656e`;

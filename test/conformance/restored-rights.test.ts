@@ -1,12 +1,15 @@
 /** A restore gives nobody access in silence, names each right that is not as in the backup, and costs no device its last copy. */
 
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { backup } from '../../src/cli/backup.ts';
 import { restore } from '../../src/cli/restore.ts';
 import { OptionsError } from '../../src/config.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
+import type { Health } from '../../src/overview/core/overview.ts';
 import { strategyNames } from '../../src/strategies.ts';
 import { idsIn } from '../device/lone-node.ts';
 import { runOn, wayTo } from './backup-commands.ts';
@@ -285,6 +288,54 @@ test('a backup does not pass for whole while a restore has not ended', async () 
   await world.must('root', 'GET /halfway/a');
   await backUp();
 }, 60_000);
+
+test('an interrupted restore into databases in use is named until a restore completes them', async () => {
+  const name = 'in/use';
+  const path = `/${encodeURIComponent(name)}`;
+  const dora = world.person();
+  await world.must('root', `PUT ${path}`);
+  await world.must('root', `PUT ${path}/_security`, { members: { names: [dora] } });
+  await world.must('root', `PUT ${path}/a`, {});
+  await backUp();
+  const interrupt = async (...words: readonly string[]) => {
+    let isBegun = false;
+    const breaking = await wayTo(follower, async (answer, out, method) => {
+      if (isBegun) throw new Error('the network is gone');
+      isBegun = method === 'PUT';
+      out.write(await answer.text());
+    });
+    expect((await runOn(file, restore, breaking, ...words)).code).toBe(1);
+  };
+  const named = async () =>
+    (await world.must('root', 'GET /_cluster/overview')).nodes.map(
+      ({ health }: { health: Health }) => health.restoring?.databases,
+    );
+  const gap = { code: 3, text: expect.stringContaining('whose restore has not ended') };
+
+  await interrupt('--database', name);
+  await expect.poll(named, patience).toEqual([1, 1, 1]);
+  expect(await runOn(file, backup, follower, '--database', name)).toEqual(gap);
+  await world.must(dora, `GET ${path}/a`);
+  await restored('--database', name, '--document', 'a');
+  expect(await runOn(file, backup, follower)).toEqual(gap);
+  await restored('--database', name);
+  await expect.poll(named, patience).toEqual([0, 0, 0]);
+
+  // A restore of the whole cluster may end between two databases.
+  await interrupt();
+  await restored('--database', name);
+  expect(await runOn(file, backup, follower)).toEqual(gap);
+  await interrupt('--database', name);
+  await restored();
+  await expect.poll(named, patience).toEqual([0, 0, 0]);
+
+  // The note of a restore is no data, so a backup does not carry it on.
+  await interrupt('--database', name);
+  expect(await runOn(file, backup, follower)).toEqual(gap);
+  expect(gunzipSync(await readFile(`${file}.incomplete`)).toString()).not.toContain('tercet-restoring');
+  await world.must('root', `DELETE /_users/_local/tercet-restoring-${encodeURIComponent(name)}`);
+  await backUp();
+}, 90_000);
 
 test('--replace says which settings it sets back', async () => {
   await world.must('root', 'PUT /tuned?strategy=multi-leader');

@@ -162,7 +162,7 @@ test.concurrent('a database is named until its restore is complete', async (cont
   await ok(n1.url, 'PUT', '/ledger?strategy=single-leader');
   for (const name of ['carts', 'ledger'])
     await ok(n1.url, 'PUT', `/${name}/_security`, { tercet_restoring: true });
-  await untilSaid(context, n2, 1, 'The restore of carts, ledger is not complete. Users cannot read or write');
+  await untilSaid(context, n2, 1, 'The restore of carts, ledger is not complete. Documents may be missing');
   expect(await risksAt(n2)).toEqual(['carts restoring', 'ledger restoring']);
 
   for (const name of ['carts', 'ledger']) await ok(n1.url, 'PUT', `/${name}/_security`, {});

@@ -1,5 +1,6 @@
 /** A backup that exits with 0 has every database as it was. Any other one saves the rest, names its gaps, and counts for no metric. */
 
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -135,13 +136,13 @@ describe('while a backup waits for its reader', () => {
     const file = await newFile();
     const lack = expect.stringContaining('The backup lacks the rest of album');
     expect(await runOn(file, backup, asked, '--database', 'album')).toEqual({ code: 3, text: lack });
-    expect(await runOn(file, restore, owner, '--database', 'album', '--as', 'copy')).toEqual({
-      code: 0,
+    expect(await runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--as', 'copy')).toEqual({
+      code: 3,
       text: lack,
     });
-    await expect(runOn(file, restore, owner, '--database', 'album', '--replace')).rejects.toThrow(
-      'lacks the rest',
-    );
+    await expect(
+      runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--replace'),
+    ).rejects.toThrow('lacks the rest');
     expect((await world.must('root', 'GET /copy/_all_docs')).rows).toMatchObject([{ id: 'a' }]);
   }, 60_000);
 });
@@ -167,7 +168,7 @@ test('values that the disk has damaged cost only their documents, which the back
   expect(await runOn(file, backup, app)).toEqual({ code: 3, text: lacks });
   await ask('GET', '/_backup');
   expect((await ask('GET', '/metrics')).text).not.toContain('last_backup');
-  expect(await runOn(file, restore, target.nodes[0]!)).toEqual({ code: 0, text: lacks });
+  expect(await runOn(`${file}.incomplete`, restore, target.nodes[0]!)).toEqual({ code: 3, text: lacks });
   const idsIn = async (name: string) =>
     (await target.must('root', `GET /${name}/_all_docs`)).rows.map(({ id }: { id: string }) => id).join('');
   expect([await idsIn('damaged'), await idsIn('sound')]).toEqual(['ad', 'abcd']);
@@ -206,13 +207,25 @@ test('a node that is down costs only the data that it alone holds, and the backu
   const saved = Object.keys(await contentOf(`${file}.incomplete`));
   expect([...saved, ...missing].sort()).toEqual(Object.keys(whole).sort());
   expect((await runOn(fresh, backup, other, '--database', missing[0]!)).code).toBe(1);
+  // A schedule that dates its files must not count this one among the whole backups.
+  expect((await runOn(fresh, backup, other)).code).toBe(3);
+  expect([existsSync(fresh), existsSync(`${fresh}.incomplete`)]).toEqual([false, true]);
 
   const target = await openSharingWorld([undefined]);
   onTestFinished(() => target.close());
   const restored = await runOn(`${file}.incomplete`, restore, target.nodes[0]!);
-  for (const lack of lacks) expect(restored).toEqual({ code: 0, text: expect.stringContaining(lack) });
+  for (const lack of lacks) expect(restored).toEqual({ code: 3, text: expect.stringContaining(lack) });
+  expect((await runOn(`${file}.incomplete`, restore, target.nodes[0]!, '--database', saved[0]!)).code).toBe(
+    0,
+  );
   for (const name of ownerOf.keys())
     expect(await target.status('root', `GET /${name}/cart`)).toBe(missing.includes(name) ? 404 : 200);
+
+  await expect
+    .poll(async () => (await world.as('root', `DELETE /_cluster/nodes/${lost.name}`)).json.reason, {
+      timeout: 20_000,
+    })
+    .toContain(`${lost.name} does not answer, and alone holds carts`);
 
   // The earlier backup brings back a database whose only owner is lost for good.
   await world.must('root', `DELETE /_cluster/nodes/${lost.name}?force=true`);

@@ -322,7 +322,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'multi-leader/links': ['database', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
   sharing: ['document', 'runtime', 'database', 'services', 'access', 'log/writes', 'cluster'],
-  overview: ['overview/core', 'runtime', 'store', 'services', 'peers'],
+  overview: ['overview/core', 'runtime', 'store', 'database', 'services', 'peers'],
   traces: [
     'traces/core',
     'runtime',

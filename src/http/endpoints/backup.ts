@@ -22,8 +22,9 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
+import { isHalfRestored, readRestoreNotes, restoreNoteId } from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure, noDatabase, type TercetError } from '../../errors.ts';
+import { failure, noDatabase, TercetError } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
 import { readJsonObject } from '../exchange/body.ts';
@@ -53,10 +54,15 @@ export async function backUp(exchange: Exchange): Promise<void> {
   try {
     const behind = isCurrent ? [] : ['the last changes of databases and rights: no leader confirms them'];
     behind.push(...(await catchUpOn(exchange, readable)));
+    const notes = await readRestoreNotes(services.databases).catch((error: unknown) => {
+      if (!(error instanceof TercetError)) throw error;
+      behind.push(`the rest of a restore, whose note cannot be read: ${error.reason}`);
+      return new Set<string>();
+    });
     // All snapshots are taken in one turn of the event loop, so they show the same moment.
     for (const { database, release } of held) {
       if (readableHere(exchange, database.name) !== database) release();
-      else taken.push(take(exchange, database, release));
+      else taken.push(take(exchange, database, release, notes));
     }
     const madeAt = new Date();
     const here = new Set(taken.map(({ database }) => database.name));
@@ -160,9 +166,15 @@ interface Taken {
   readonly lacks: string[];
 }
 
-function take(exchange: Exchange, database: Database, release: () => void): Taken {
-  const isUnfinished = database.security().tercet_restoring === true;
-  const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
+function take(
+  exchange: Exchange,
+  database: Database,
+  release: () => void,
+  notes: ReadonlySet<string>,
+): Taken {
+  const lacks = isHalfRestored(database, notes)
+    ? [`the rest of ${database.name}, whose restore has not ended`]
+    : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
@@ -200,7 +212,8 @@ async function writeDatabase(lines: Lines, { database, lacks, settings, snapshot
     }
     for await (const documents of snapshot.localDocuments) {
       for (const { body, id } of documents) {
-        if (!isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
+        const isRestoreNote = name === '_users' && id.startsWith(restoreNoteId());
+        if (!isRestoreNote && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
       }
       await lines.flushIfFull();
     }

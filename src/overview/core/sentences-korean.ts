@@ -2,6 +2,8 @@
 
 import type { Sentences } from './sentences.ts';
 
+const replacing = (only: string | undefined) =>
+  `${only === undefined ? '데이터베이스마다 ' : ''}\`tercet restore FILE --database ${only ?? 'NAME'} --replace\` 명령을 실행하세요.`;
 const force = (node: string) =>
   `\`tercet promote ${node} --force --dry-run\` 명령으로 무엇을 잃을 수 있는지 먼저 확인하세요.`;
 const election = '선출은 몇 초면 끝납니다. 오래 걸리면 부하와 네트워크를 확인하세요.';
@@ -103,21 +105,21 @@ export const korean: Sentences = {
       `${nodes} 노드가 클러스터에 참여하지 않고 있습니다.`,
       '계속되면 노드의 로그를 확인하세요.',
     ],
-    unreachable: ({ databases, nodes }) => [
+    unreachable: ({ databases, nodes, only }) => [
       `${databases} 데이터베이스의 어느 복제본에도 닿지 못합니다.`,
-      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 데이터베이스마다 \`tercet restore FILE --database NAME --replace\` 명령을 실행하세요.`,
+      `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 ${replacing(only)}`,
     ],
     unreadable: ({ databases, nodes }) => [
       `${databases} 데이터베이스에서 응답하는 복제본이 모자랍니다.`,
       `${nodes ? `${nodes} 노드를 되살리거나, 돌아오지 않을 노드는 \`tercet node remove\` 명령으로 제거하세요.` : '새 소유 노드가 따라잡을 때까지 기다리세요.'} 그동안 \`?r=1\` 옵션으로 복제본 하나를 읽을 수 있지만 오래된 값일 수 있습니다.`,
     ],
-    lost: ({ databases }) => [
+    lost: ({ databases, only }) => [
       `${databases} 데이터베이스의 복제본을 모두 잃었습니다.`,
-      '데이터베이스마다 `tercet restore FILE --database NAME --replace` 명령을 실행하세요. 백업이 없다면 삭제한 뒤 다시 만드세요. 어느 쪽이든 유실 이후에 쓴 내용은 사라집니다.',
+      `${replacing(only)} 백업이 없다면 삭제한 뒤 다시 만드세요. 어느 쪽이든 유실 이후에 쓴 내용은 사라집니다.`,
     ],
     restoring: ({ databases }) => [
       `${databases} 데이터베이스의 복원이 끝나지 않았습니다.`,
-      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하려면 `_security`에서 `tercet_restoring` 항목을 지우세요.',
+      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하는 방법은 docs/operating/backup.md 문서에 있습니다.',
     ],
     fewCopies: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 복제본이 모자랍니다.`,
@@ -193,13 +195,14 @@ export const korean: Sentences = {
   noReads: (databases) => `${databases} 데이터베이스를 읽을 수 없습니다.`,
   incomplete: {
     lost: (databases) => `${databases} 데이터베이스에 이전 문서가 없습니다.`,
-    restoring: (databases) => `사용자는 ${databases} 데이터베이스를 읽거나 쓸 수 없습니다.`,
+    restoring: (databases) =>
+      `${databases} 데이터베이스에 빠진 문서가 있을 수 있고, 복원이 새로 만든 데이터베이스는 사용자가 쓸 수 없습니다.`,
   },
   singleCopy: {
-    one_copy: (databases) =>
-      `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch DATABASE leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,
-    local: (databases) =>
-      `디스크 하나를 잃으면 한 노드에만 있는 ${databases} 데이터베이스가 사라집니다. \`PUT /DATABASE?strategy=multi-leader\` 요청을 리더에 보내면 복제본이 생깁니다.`,
+    one_copy: (databases, only = 'DATABASE') =>
+      `디스크 하나를 잃으면 ${databases} 데이터베이스(n=1)가 사라집니다. \`tercet switch ${only} leaderless --set n=2\` 명령으로 복제본을 추가할 수 있습니다.`,
+    local: (databases, only = 'DATABASE') =>
+      `디스크 하나를 잃으면 한 노드에만 있는 ${databases} 데이터베이스가 사라집니다. \`PUT /${only}?strategy=multi-leader\` 요청을 리더에 보내면 복제본이 생깁니다.`,
   },
   unconfirmed: (database, more) =>
     `${database}${more > 0 ? ` 외 ${more}개` : ''} 데이터베이스의 쓰기를 확인해 줄 노드가 모자랍니다.`,

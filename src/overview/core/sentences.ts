@@ -8,6 +8,8 @@ interface Named {
   readonly other: string;
   readonly since: string;
   readonly databases: string;
+  /** The name for a command, where there is one database. */
+  readonly only: string | undefined;
 }
 
 export type Sentences = typeof english;
@@ -16,6 +18,8 @@ const has = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'has' : 'have'}`;
 const is = ({ isOne, nodes }: Named) => `${nodes} ${isOne ? 'is' : 'are'}`;
 const force = (node: string) =>
   `\`tercet promote ${node} --force --dry-run\` says what the cluster may lose without them.`;
+const replacing = (only: string | undefined) =>
+  `\`tercet restore FILE --database ${only ?? 'NAME'} --replace\`${only === undefined ? ' for each database' : ''}`;
 const election = 'An election takes seconds. If it lasts, check the load and the network.';
 
 const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, action: string]>> = {
@@ -104,21 +108,21 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
     `${is(named)} not taking part in the cluster.`,
     "If that lasts, the node's log says why.",
   ],
-  unreachable: ({ databases, nodes }) => [
+  unreachable: ({ databases, nodes, only }) => [
     `No copy of ${databases} is in reach.`,
-    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run \`tercet restore FILE --database NAME --replace\` for each database.`,
+    `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run ${replacing(only)}.`,
   ],
   unreadable: ({ databases, nodes }) => [
     `Too few copies of ${databases} answer.`,
     `${nodes ? `Bring back ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.` : 'Wait until the new owners have caught up.'} Until then, a read with \`?r=1\` shows one copy, which may be stale.`,
   ],
-  lost: ({ databases }) => [
+  lost: ({ databases, only }) => [
     `All copies of ${databases} were lost.`,
-    'Run `tercet restore FILE --database NAME --replace` for each database. Without a backup, delete it and create it again. Both drop the writes since the loss.',
+    `Run ${replacing(only)}. Without a backup, delete it and create it again. Both drop the writes since the loss.`,
   ],
   restoring: ({ databases }) => [
     `The restore of ${databases} is not complete.`,
-    'Wait if `tercet restore` is running. Otherwise run the same restore again, or abandon it: remove `tercet_restoring` from `_security`.',
+    'Wait if `tercet restore` is running. Otherwise run the same restore again, or abandon it as docs/operating/backup.md says.',
   ],
   fewCopies: ({ databases, nodes }) => [
     `There are too few copies of ${databases}.`,
@@ -191,13 +195,14 @@ export const english = {
   noReads: (databases: string) => `Reads of ${databases} fail.`,
   incomplete: {
     lost: (databases: string) => `Earlier documents are missing from ${databases}.`,
-    restoring: (databases: string) => `Users cannot read or write ${databases}.`,
+    restoring: (databases: string) =>
+      `Documents may be missing from ${databases}, and a database that the restore has created refuses its users.`,
   },
   singleCopy: {
-    one_copy: (databases: string) =>
-      `One lost disk would destroy ${databases} (n=1): \`tercet switch DATABASE leaderless --set n=2\` adds a copy.`,
-    local: (databases: string) =>
-      `One lost disk would destroy ${databases} (on one node only): \`PUT /DATABASE?strategy=multi-leader\` at the leader adds copies.`,
+    one_copy: (databases: string, only = 'DATABASE') =>
+      `One lost disk would destroy ${databases} (n=1): \`tercet switch ${only} leaderless --set n=2\` adds a copy.`,
+    local: (databases: string, only = 'DATABASE') =>
+      `One lost disk would destroy ${databases} (on one node only): \`PUT /${only}?strategy=multi-leader\` at the leader adds copies.`,
   },
   unconfirmed: (database: string, more: number) =>
     `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,

@@ -15,7 +15,7 @@ import { type AnsweringNode, namesOf, type Situation, situationOf } from './situ
  * - `few_copies`: the cluster's voters could hold more of the wanted copies.
  * - `one_copy`: one copy is wanted, although there are more voters.
  * - `local`: the database is on one of several nodes, and not in the cluster's catalog.
- * - `restoring`: a restore is running or was interrupted, so only admins can use the database.
+ * - `restoring`: a restore is running or was interrupted.
  * - `lost`: all copies were lost, and the database has not been replaced since.
  */
 type ShortfallKind =

@@ -8,7 +8,7 @@
  */
 
 import { type Cause, type Finding, findingsOf } from './findings.ts';
-import type { Overview } from './overview.ts';
+import type { Overview, SomeDatabases } from './overview.ts';
 import type { Sentences } from './sentences.ts';
 import { listed, type Shortfalls, shortfallsOf } from './shortfalls.ts';
 import { namesOf, type Situation, situationOf, unmetNeeds, writersIn } from './situation.ts';
@@ -66,8 +66,14 @@ function adviceOf(finding: Finding, words: Sentences, timeBefore: TimeBefore): A
   const [what, action] = words.causes[cause]({
     ...named,
     databases: databases ? listed(databases, words.more) : '',
+    only: databases && onlyNameOf(databases),
   });
   return { cause, what, action };
+}
+
+/** A name with characters such as `$` or `/` would need other quoting in a shell than in a path, so it stays out of commands. */
+function onlyNameOf({ databases, names: [name = ''] }: SomeDatabases): string | undefined {
+  return databases === 1 && /^[\w-]+$/.test(name) ? name : undefined;
 }
 
 /** One sentence for each kind of write that fails. */
@@ -103,7 +109,7 @@ function incompleteOf(shortfalls: Shortfalls, words: Sentences): readonly string
 function singleCopiesOf(shortfalls: Shortfalls, words: Sentences): string {
   return (['one_copy', 'local'] as const)
     .filter((kind) => shortfalls[kind].databases > 0)
-    .map((kind) => words.singleCopy[kind](listed(shortfalls[kind], words.more)))
+    .map((kind) => words.singleCopy[kind](listed(shortfalls[kind], words.more), onlyNameOf(shortfalls[kind])))
     .join(' ');
 }
 
