@@ -21,7 +21,8 @@ const backupFlags = {
 const story = `Writes all databases of a running cluster into one file, as they are at one moment: documents with their histories, conflicts,
 deletions and attachments, users with their passwords, and settings. FILE appears when it is complete; "-" is standard output.
 
-Exits with 0 when the backup is whole, with 3 when it saved all that it could but may lack data, and with 1 when it failed.`;
+Exits with 0 when the backup is whole, with 3 when it saved all that it could but may lack data, with 1 when a node fails, and with 2 for a
+wrong command or a file that cannot be written.`;
 
 const closing = `  tercet backup tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet backup - | ssh backups 'cat > tercet.backup'

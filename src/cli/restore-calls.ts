@@ -1,5 +1,6 @@
 /** The short requests with which a restore reads and sets up a database. Each is safe to repeat. */
 
+import type { SecurityObject } from '../database/model.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 export const callMsMax = 120_000;
@@ -23,4 +24,9 @@ export function unlessMissing<Answer>(answer: Promise<Answer>): Promise<Answer |
     if (error instanceof RunningNodeError && error.status === 404) return undefined;
     throw error;
   });
+}
+
+/** Undefined: there is no such database. */
+export function securityOf(node: RunningNode, database: string): Promise<SecurityObject | undefined> {
+  return unlessMissing(call(node, 'GET', `${pathOf(database)}/_security`));
 }

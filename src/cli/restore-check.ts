@@ -3,11 +3,13 @@
 import { OptionsError } from '../config.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import { nearest } from '../nearest-name.ts';
+import type { Overview } from '../overview/core/overview.ts';
 import { userTemplate } from '../sharing/names.ts';
 import { linesIn } from './backup-file.ts';
 import type { BackupGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
+import { call } from './restore-calls.ts';
 import { requireNoMerges, requireUserTemplate } from './restored-replication.ts';
 import type { DatabaseSettings } from './restoring-database.ts';
 import type { RightsReport } from './rights-report.ts';
@@ -74,6 +76,7 @@ export async function checkRestore(
   if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
     throw new OptionsError(`The backup lacks ${lack}`);
   if (chosen === undefined) throw noSuchDatabase(database, names);
+  if (replaces) await requireUpgraded(node);
   if (hasUserFunction) await requireUserTemplate(node, chosen, as ?? database);
   if (conflictId !== undefined && !replaces) await requireNoMerges(node, chosen, as ?? database, conflictId);
   if (unseen.size === 0) return names.filter((name) => name === database);
@@ -81,6 +84,16 @@ export async function checkRestore(
   throw new OptionsError(
     `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
   );
+}
+
+/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
+async function requireUpgraded(node: RunningNode): Promise<void> {
+  const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
+  const older = nodes
+    .filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? ''))
+    .map(({ name }) => name);
+  if (older.length > 0)
+    throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {

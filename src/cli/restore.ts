@@ -1,7 +1,8 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
 import { OptionsError } from '../config.ts';
-import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
+import { checkName, isSystemDatabase, templatesDatabase } from '../database/databases.ts';
+import { TercetError } from '../errors.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { userTemplate } from '../sharing/names.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';
@@ -9,8 +10,9 @@ import { BackupGaps, exitWithGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
 import { type Progress, progressOn } from './progress.ts';
+import { abandon } from './restore-abandon.ts';
 import { checkRestore, type Wish } from './restore-check.ts';
-import { noteBeginning, noteEnd } from './restore-note.ts';
+import { RestoreNotes } from './restore-notes.ts';
 import { RestoreReport } from './restore-report.ts';
 import { RestoreRequests } from './restore-requests.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
@@ -31,6 +33,9 @@ const restoreFlags = {
   },
   revive: { help: 'Bring back documents that were deleted since.' },
   replications: { help: 'Also the documents of _replicator, whose replications this cluster then runs too.' },
+  abandon: {
+    help: 'Without FILE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
+  },
   ...nodeFlags,
 } as const satisfies FlagTable;
 
@@ -53,13 +58,14 @@ const smallAtOnce = 32;
 
 /** @returns the exit code @throws OptionsError */
 export async function restore(argv: readonly string[]): Promise<number> {
-  const read = readFlags(restoreFlags, argv, ['FILE']);
+  const read = readFlags(restoreFlags, argv, argv.includes('--abandon') ? [] : ['FILE']);
   if (read.kind === 'help') {
     process.stdout.write(helpText('tercet restore FILE [flags]', story, restoreFlags, closing));
     return 0;
   }
   const { operands, values } = read;
   const progress = progressOn(process.stderr, () => performance.now());
+  if (values.has('abandon')) return abandon(values, progress);
   const wish = wishOf(values, progress);
   const node = runningNode(values, process.env);
   try {
@@ -69,13 +75,12 @@ export async function restore(argv: readonly string[]): Promise<number> {
       // A node of an older release has to refuse before any database is made and closed to its members.
       await new RestoreRequests(node, '/_users').probe();
       const report = new RestoreReport(progress, names.length);
-      const targets = names.map((name) => wish.as ?? name);
+      const restoring = { node, report, restoreNotes: await RestoreNotes.read(node), wish };
       // Chosen documents leave no database half restored, and complete none.
-      const isWhole = wish.ids === undefined && targets.length > 0;
-      if (isWhole && !wish.replaces) await noteBeginning(node, targets);
-      if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, node, wish);
-      for (const round of inRounds(names)) await putBack(linesIn(path), round, { node, report, wish });
-      if (isWhole) await noteEnd(node, targets);
+      const isWhole = wish.ids === undefined;
+      if (isWhole) await restoring.restoreNotes.begin(names.map((name) => wish.as ?? name));
+      if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, restoring);
+      for (const round of inRounds(names)) await putBack(linesIn(path), round, restoring);
       report.end();
       await wish.rightsReport.lookUpRevived(node);
       for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
@@ -99,6 +104,8 @@ export async function restore(argv: readonly string[]): Promise<number> {
 function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progress): Wish {
   if (values.has('as') && !values.has('database'))
     throw new OptionsError('--as needs --database: name the database that gets the new name.');
+  const as = values.get('as')?.[0];
+  if (as !== undefined) checkNewName(as);
   const ids = values.get('document');
   if (ids !== undefined && !values.has('database'))
     throw new OptionsError('--document needs --database: name the database that had the document.');
@@ -113,7 +120,7 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
     );
   return {
     database: values.get('database')?.[0],
-    as: values.get('as')?.[0],
+    as,
     ids: ids && new Set(ids),
     revives: values.has('revive') || ids !== undefined,
     overwrites: values.has('overwrite'),
@@ -122,6 +129,15 @@ function wishOf(values: ReadonlyMap<string, readonly string[]>, progress: Progre
     withReplications: values.has('replications'),
     progress,
   };
+}
+
+/** A restore into a database that cannot exist would stay unfinished. */
+function checkNewName(name: string): void {
+  try {
+    checkName(name);
+  } catch (error) {
+    throw error instanceof TercetError ? new OptionsError(`--as: ${error.reason}`) : error;
+  }
 }
 
 /**
@@ -142,17 +158,18 @@ function inRounds(names: readonly string[]): readonly (readonly string[])[] {
  * The template of users' databases comes before them, because a node would merge conflicts that its function keeps open.
  * The round of all templates meets it again, and reports it.
  */
-function putBackUserTemplate(path: string, node: RunningNode, wish: Wish): Promise<void> {
+function putBackUserTemplate(path: string, restoring: Restoring): Promise<void> {
   return putBack(linesIn(path), [templatesDatabase], {
-    node,
+    ...restoring,
     report: { add: () => undefined },
-    wish: { ...wish, ids: new Set([`_design/${userTemplate}`]), revives: false },
+    wish: { ...restoring.wish, ids: new Set([`_design/${userTemplate}`]), revives: false },
   });
 }
 
 interface Restoring {
   readonly node: RunningNode;
   readonly report: Pick<RestoreReport, 'add'>;
+  readonly restoreNotes: RestoreNotes;
   readonly wish: Wish;
 }
 
@@ -168,12 +185,13 @@ interface Reading {
 async function putBack(
   lines: AsyncIterable<BackupLine>,
   names: readonly string[],
-  { node, report, wish }: Restoring,
+  { node, report, restoreNotes, wish }: Restoring,
 ): Promise<void> {
   const begin = async ({ held, settings }: Reading) => {
     const database = await RestoringDatabase.begin(node, {
       ...wish,
       name: wish.as ?? settings.database,
+      restoreNotes,
       settings,
     });
     for (const line of held.splice(0)) await database.take(line);

@@ -11,14 +11,13 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { OptionsError } from '../config.ts';
 import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
-import type { Overview } from '../overview/core/overview.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
-import { call, pathOf, unlessMissing } from './restore-calls.ts';
+import { call, pathOf, securityOf, unlessMissing } from './restore-calls.ts';
+import type { RestoreNotes } from './restore-notes.ts';
 import { type Original, templateOf } from './restored-replication.ts';
 import type { RunningNode } from './running-node.ts';
 
@@ -45,7 +44,6 @@ export class RestoredRights {
   readonly #backedUp: SecurityObject;
   #kind: RightsOutcome['kind'];
   #security: SecurityObject;
-  #isNoted = false;
   #isMarked = false;
 
   constructor(node: RunningNode, { ids, name, settings }: RightsOptions) {
@@ -64,19 +62,17 @@ export class RestoredRights {
   }
 
   /** Comes before the creation. A replaced database is deleted, and devices see no removal; see sharing/replacements.ts. */
-  async prepare(replaces: boolean): Promise<void> {
-    if (!replaces && !hasManagers(this.#backedUp)) return;
+  async prepare(replaces: boolean, notes: RestoreNotes): Promise<void> {
     // An earlier replacement may have ended after the deletion.
-    const noted = (await this.#replacements())?.databases[this.#name];
+    const saved = notes.savedRights(this.#name);
     const present = replaces ? await securityOf(this.#node, this.#name) : undefined;
     const isInUse = present !== undefined && !isDeepStrictEqual(present, adminsOnly);
-    const kept = isInUse ? withoutMark(present) : (noted ?? present);
+    const kept = isInUse ? withoutMark(present) : (saved ?? present);
     if (kept === undefined) return;
     [this.#kind, this.#security] = ['kept', kept];
-    this.#isNoted = noted !== undefined || hasManagers(kept);
     if (!replaces) return;
-    await requireUpgraded(this.#node);
-    if (this.#isNoted) await this.#noteReplacement(kept);
+    await notes.saveRights(this.#name, kept);
+    if (hasManagers(kept)) await noteReplacement(this.#node, this.#name, kept);
     await unlessMissing(call(this.#node, 'DELETE', pathOf(this.#name)));
   }
 
@@ -84,11 +80,11 @@ export class RestoredRights {
   async settle(inUse: SecurityObject | undefined): Promise<void> {
     if (inUse === undefined) await this.#give();
     else this.#keep(inUse);
-    if (this.#isNoted) await this.#noteReplacement(undefined);
+    if (hasManagers(this.#security)) await noteReplacement(this.#node, this.#name, undefined);
   }
 
   async #give(): Promise<void> {
-    // The mark also tells backups and status of an unfinished database. A system database without rights has to stay in service.
+    // A system database without rights has to stay in service.
     const isUsual = isDeepStrictEqual(this.#security, adminsOnly);
     this.#isMarked = this.#isWhole && !(isUsual && isSystemDatabase(this.#name));
     if (this.#isMarked) await this.#put({ ...this.#security, tercet_restoring: true });
@@ -115,33 +111,36 @@ export class RestoredRights {
   #put(security: SecurityObject): Promise<unknown> {
     return call(this.#node, 'PUT', `${pathOf(this.#name)}/_security`, security);
   }
-
-  #replacements() {
-    type Noted = { readonly _rev: string; readonly databases: Readonly<Record<string, SecurityObject>> };
-    return unlessMissing(call<Noted>(this.#node, 'GET', `/${templatesDatabase}/${replacementsId}`));
-  }
-
-  /** Without `_templates` no device removes a database, so nothing needs to be noted. */
-  async #noteReplacement(security: SecurityObject | undefined): Promise<void> {
-    const noted = await this.#replacements();
-    const body = { ...noted, databases: { ...noted?.databases, [this.#name]: security } };
-    await unlessMissing(call(this.#node, 'PUT', `/${templatesDatabase}/${replacementsId}`, body));
-  }
 }
 
-/** Undefined: there is no such database. */
-export function securityOf(node: RunningNode, database: string): Promise<SecurityObject | undefined> {
-  return unlessMissing(call(node, 'GET', `${pathOf(database)}/_security`));
+/**
+ * Opens a database whose restore is given up. One that a replacement has deleted stays in the lists of its people, so their devices
+ * keep the last copies. @returns whether it exists
+ */
+export async function reopen(node: RunningNode, name: string, notes: RestoreNotes): Promise<boolean> {
+  const present = await securityOf(node, name);
+  if (present === undefined) return false;
+  const rights = isDeepStrictEqual(present, adminsOnly)
+    ? (notes.savedRights(name) ?? present)
+    : withoutMark(present);
+  if (!isDeepStrictEqual(rights, present)) await call(node, 'PUT', `${pathOf(name)}/_security`, rights);
+  if (hasManagers(rights)) await noteReplacement(node, name, undefined);
+  return true;
 }
 
-/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
-async function requireUpgraded(node: RunningNode): Promise<void> {
-  const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
-  const older = nodes
-    .filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? ''))
-    .map(({ name }) => name);
-  if (older.length > 0)
-    throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+/** Without `_templates` no device removes a database, so nothing needs to be noted. */
+async function noteReplacement(
+  node: RunningNode,
+  name: string,
+  security: SecurityObject | undefined,
+): Promise<void> {
+  // The question for a `_security` also makes the node catch up with the leader.
+  if ((await securityOf(node, templatesDatabase)) === undefined) return;
+  const path = `/${templatesDatabase}/${replacementsId}`;
+  type Noted = { readonly _rev: string; readonly databases: Readonly<Record<string, SecurityObject>> };
+  const noted = await unlessMissing(call<Noted>(node, 'GET', path));
+  if (isDeepStrictEqual(noted?.databases[name], security)) return;
+  await call(node, 'PUT', path, { ...noted, databases: { ...noted?.databases, [name]: security } });
 }
 
 function withoutMark({ tercet_restoring: _, ...security }: SecurityObject): SecurityObject {

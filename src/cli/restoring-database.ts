@@ -8,6 +8,7 @@ import { hasDerivedForm } from '../document/graph/tree-projection.ts';
 import type { BackupLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';
 import { call, pathOf, unlessMissing } from './restore-calls.ts';
+import type { RestoreNotes } from './restore-notes.ts';
 import { type Refusal, RestoreRequests, type SentDocument } from './restore-requests.ts';
 import { RestoredContents } from './restored-contents.ts';
 import {
@@ -54,6 +55,7 @@ interface RestoringOptions {
   readonly revives: boolean;
   readonly overwrites: boolean;
   readonly replaces: boolean;
+  readonly restoreNotes: RestoreNotes;
   readonly rightsReport: RightsReport;
   readonly progress: Progress;
 }
@@ -118,7 +120,9 @@ export class RestoringDatabase {
     await this.#finishLast();
     await this.#send();
     await this.#rights.letUsersIn();
-    return { name: this.#options.name, fates: this.#fates, notes: this.#notes };
+    const { ids, name, restoreNotes } = this.#options;
+    if (ids === undefined) await restoreNotes.end(name);
+    return { name, fates: this.#fates, notes: this.#notes };
   }
 
   async #finishLast(): Promise<void> {
@@ -243,7 +247,7 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
   if (changed !== undefined)
     progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
   const rights = new RestoredRights(node, options);
-  await rights.prepare(replaces);
+  await rights.prepare(replaces, options.restoreNotes);
   let isNew: boolean;
   try {
     isNew = await create({ strategy, ...counts });

@@ -4,8 +4,9 @@ import { isPublic, rightsIn } from '../access/database-security.ts';
 import { userIdPrefix } from '../access/user-documents.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { openInvitations } from '../sharing/rights.ts';
+import { securityOf } from './restore-calls.ts';
 import type { Fate } from './restored-documents.ts';
-import { type RightsOutcome, securityOf } from './restored-rights.ts';
+import type { RightsOutcome } from './restored-rights.ts';
 import type { RunningNode } from './running-node.ts';
 
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */

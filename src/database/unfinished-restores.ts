@@ -1,36 +1,31 @@
 /**
- * `tercet restore` keeps a local document in `_users` while it works, so that status and backups know of a restore that was interrupted.
- * The mark in `_security` cannot tell that of a database in use: it shuts users out, and writing it could undo a change of their rights.
+ * Before `tercet restore` changes anything, it writes a local document of `_users` for each of its databases, and removes it when that
+ * database is complete. So status and backups know of an interrupted restore, also of a database that is in use or is missing.
+ * The note of a database that is being replaced has its rights, which the deletion would lose:
  *
- *     _local/tercet-restoring             a restore of several databases
- *     _local/tercet-restoring-calendar    a restore into this database
+ *     { "_id": "_local/tercet-restoring/calendar", "security": { "members": … } }
  *
- * Only server admins write these documents, and the cluster's log takes them to every node.
+ * Only server admins read and write these documents, and the cluster's log takes them to every node.
  */
 
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
 
-const prefix = '_local/tercet-restoring';
+export const restoreNotePrefix = '_local/tercet-restoring/';
 
-/** The character "." follows "-". */
-export const restoreNoteRange = { startKey: prefix, endKey: `${prefix}.` } as const;
+/** The character "0" follows "/". */
+export const restoreNoteRange = { startKey: restoreNotePrefix, endKey: '_local/tercet-restoring0' } as const;
 
-/** @param database undefined for a restore of several databases */
-export function restoreNoteId(database?: string): string {
-  return database === undefined ? prefix : `${prefix}-${database}`;
-}
-
-/** The ids of the notes that this node has. @throws TercetError */
+/** The names of the databases that have a note. @throws TercetError */
 export async function readRestoreNotes(databases: Databases): Promise<ReadonlySet<string>> {
-  const ids = new Set<string>();
-  if (!databases.has('_users')) return ids;
+  const names = new Set<string>();
+  if (!databases.has('_users')) return names;
   for await (const notes of databases.get('_users').localDocuments(restoreNoteRange))
-    for (const { id } of notes) ids.add(id);
-  return ids;
+    for (const { id } of notes) names.add(id.slice(restoreNotePrefix.length));
+  return names;
 }
 
-export function isHalfRestored(database: Database, notes: ReadonlySet<string>): boolean {
-  const isNoted = notes.has(restoreNoteId()) || notes.has(restoreNoteId(database.name));
-  return isNoted || database.security().tercet_restoring === true;
+/** A restore shuts users out of a database that it creates, by a mark in `_security`. */
+export function isClosedByRestore(database: Database): boolean {
+  return database.security().tercet_restoring === true;
 }

@@ -136,8 +136,11 @@ export class Replicas implements LeaderlessServices, Strategy {
   }
 
   async catchUp(databases: readonly string[]): Promise<readonly string[]> {
+    // A removed node stays an owner until another one takes its place, but its data is not the cluster's.
     const failed = [...(await this.compareAll(databases))].flatMap(([name, rounds]) =>
-      rounds.filter(({ outcome }) => outcome === 'failed').map(({ peer }) => ({ name, peer })),
+      rounds
+        .filter(({ outcome, peer }) => outcome === 'failed' && this.sets.isMember(peer))
+        .map(({ peer }) => ({ name, peer })),
     );
     return [...new Set(failed.map(({ peer }) => peer))].map((peer) => {
       const names = failed.filter((round) => round.peer === peer).map(({ name }) => name);

@@ -1,6 +1,6 @@
 /** The figures of this node that the overview has beside its status. */
 
-import { isHalfRestored, readRestoreNotes } from '../database/unfinished-restores.ts';
+import { isClosedByRestore, readRestoreNotes } from '../database/unfinished-restores.ts';
 import { TercetError } from '../errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -125,11 +125,12 @@ function incompleteIn(
     .names()
     .map((name) => databases.get(name))
     .filter(({ isLacking, isRetired }) => !isLacking && !isRetired);
-  const where = (isSo: (database: (typeof open)[number]) => boolean) =>
-    open.filter(isSo).reduce((some, { name }) => withDatabase(some, name), noDatabases);
+  const namesWhere = (isSo: (database: (typeof open)[number]) => boolean) =>
+    open.filter(isSo).map(({ name }) => name);
+  const restoring = new Set([...restoreNotes, ...namesWhere(isClosedByRestore)]);
   return {
-    lost: where(({ hasLostData }) => hasLostData),
-    restoring: where((database) => isHalfRestored(database, restoreNotes)),
+    lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),
+    restoring: [...restoring].reduce(withDatabase, noDatabases),
   };
 }
 

@@ -8,13 +8,18 @@ import type { restore } from '../../src/cli/restore.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { createProxyServer } from '../proxy-server.ts';
 
-/** A way to a node, on which `pass` gets each answer and passes it on. It may throw to break the connection. */
+/**
+ * A way to a node, on which `pass` gets each answer and passes it on. It may throw to break the connection.
+ * @param lost the paths whose requests never reach the node
+ */
 export async function wayTo(
   node: TercetNode,
   pass: (answer: Response, out: ServerResponse, method: string) => Promise<unknown>,
+  lost?: RegExp,
 ) {
   const server = createProxyServer(async (incoming, out) => {
     const { method = 'GET', url = '' } = incoming;
+    if (lost?.test(url)) return void out.destroy();
     const body = method === 'GET' || method === 'DELETE' ? null : Buffer.concat(await incoming.toArray());
     const headers = { authorization: incoming.headers.authorization!, 'content-type': 'application/json' };
     const answer = await node.fetch(url, { method, headers, body });

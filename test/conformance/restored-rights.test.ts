@@ -9,7 +9,7 @@ import { restore } from '../../src/cli/restore.ts';
 import { OptionsError } from '../../src/config.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
-import type { Health } from '../../src/overview/core/overview.ts';
+import { shortfallsIn } from '../../src/overview/core/shortfalls.ts';
 import { strategyNames } from '../../src/strategies.ts';
 import { idsIn } from '../device/lone-node.ts';
 import { runOn, wayTo } from './backup-commands.ts';
@@ -268,73 +268,97 @@ test('a restore opens a database although the node shows an older _security', as
   expect(await world.must('root', 'GET /opened/_security')).toEqual(security);
 }, 60_000);
 
-test('a backup does not pass for whole while a restore has not ended', async () => {
-  await world.must('root', 'PUT /halfway');
-  await world.must('root', 'PUT /halfway/a', {});
-  await backUp();
-  // The first PUT creates the database, and the second one marks it.
-  let puts = 0;
-  const breaking = await wayTo(follower, async (answer, out, method) => {
-    if (method === 'PUT') puts += 1;
-    if (puts >= 2) throw new Error('the network is gone');
+/** Runs a restore whose connections break for good, from the answer of this number on. */
+async function interrupted(at: number, ...words: readonly string[]): Promise<boolean> {
+  let answers = 0;
+  const breaking = await wayTo(follower, async (answer, out) => {
+    answers += 1;
+    if (answers >= at) throw new Error('the network is gone');
     out.write(await answer.text());
   });
-  expect((await runOn(file, restore, breaking, '--database', 'halfway', '--replace')).code).toBe(1);
-  expect(await runOn(file, backup, follower)).toMatchObject({
-    code: 3,
-    text: expect.stringContaining('lacks the rest of halfway, whose restore has not ended'),
-  });
-  await restored('--database', 'halfway');
-  await world.must('root', 'GET /halfway/a');
-  await backUp();
-}, 60_000);
+  return (await runOn(file, restore, breaking, ...words)).code !== 0;
+}
 
-test('an interrupted restore into databases in use is named until a restore completes them', async () => {
-  const name = 'in/use';
+const abandon = (...words: readonly string[]) => runOn('--abandon', restore, follower, ...words);
+
+/** The databases that a backup names as half restored. The status has to name the same ones. */
+async function halfRestored(): Promise<readonly string[]> {
+  const { code, text } = await runOn(`${file}-next`, backup, follower);
+  const names = [...text.matchAll(/(\S+), whose restore has not ended/g)].map(([, name]) => name!).sort();
+  expect(code, text).toBe(names.length === 0 ? 0 : 3);
+  const shown = async () => shortfallsIn(await world.must('root', 'GET /_cluster/overview'))?.restoring.names;
+  await expect.poll(async () => (await shown())?.toSorted(), patience).toEqual(names);
+  return names;
+}
+
+test.each(['run again', 'abandoned'] as const)(
+  'wherever --replace is interrupted, the database is whole or named, and has its rights when that is %s',
+  async (remedy) => {
+    const name = `halfway-${remedy[0]}`;
+    const rightsOf = (...names: string[]) => ({
+      admins: { names: [], roles: [] },
+      members: { names, roles: [] },
+    });
+    await world.must('root', `PUT /${name}`);
+    await world.must('root', `PUT /${name}/a`, {});
+    await world.must('root', `PUT /${name}/_security`, rightsOf('dora', 'removed'));
+    await backUp();
+    const words = ['--database', name, '--replace'];
+    const seen = new Set<string>();
+    for (let at = 1; ; at += 1) {
+      await world.must('root', `PUT /${name}/_security`, rightsOf('dora'));
+      if (!(await interrupted(at, ...words))) break;
+      const named = await halfRestored();
+      const exists = (await world.status('root', `GET /${name}/_security`)) === 200;
+      const isWhole = (await world.status('root', `GET /${name}/a`)) === 200;
+      seen.add(isWhole ? 'whole' : exists ? 'empty' : 'missing');
+      if (!isWhole) expect(named, `at ${at}`).toEqual([name]);
+      if (remedy === 'abandoned') expect((await abandon()).code).toBe(0);
+      else await restored(...words);
+      if (exists || remedy === 'run again')
+        expect(await world.must('root', `GET /${name}/_security`), `at ${at}`).toEqual(rightsOf('dora'));
+      expect(await halfRestored()).toEqual([]);
+      if (remedy === 'abandoned') await restored(...words);
+    }
+    expect([...seen].sort()).toEqual(['empty', 'missing', 'whole']);
+  },
+  120_000,
+);
+
+test('an interrupted restore names each database that it has not completed, and shuts nobody out of one in use', async () => {
+  const [name, dora] = ['in/use', world.person()];
   const path = `/${encodeURIComponent(name)}`;
-  const dora = world.person();
   await world.must('root', `PUT ${path}`);
   await world.must('root', `PUT ${path}/_security`, { members: { names: [dora] } });
   await world.must('root', `PUT ${path}/a`, {});
+  await world.must('root', 'PUT /unmade');
   await backUp();
-  const interrupt = async (...words: readonly string[]) => {
-    let isBegun = false;
-    const breaking = await wayTo(follower, async (answer, out, method) => {
-      if (isBegun) throw new Error('the network is gone');
-      isBegun = method === 'PUT';
-      out.write(await answer.text());
-    });
-    expect((await runOn(file, restore, breaking, ...words)).code).toBe(1);
-  };
-  const named = async () =>
-    (await world.must('root', 'GET /_cluster/overview')).nodes.map(
-      ({ health }: { health: Health }) => health.restoring?.databases,
-    );
-  const gap = { code: 3, text: expect.stringContaining('whose restore has not ended') };
+  await world.must('root', 'DELETE /unmade');
 
-  await interrupt('--database', name);
-  await expect.poll(named, patience).toEqual([1, 1, 1]);
-  expect(await runOn(file, backup, follower, '--database', name)).toEqual(gap);
+  const losing = await wayTo(
+    follower,
+    async (answer, out) => out.write(await answer.text()),
+    /^\/(in%2Fuse|unmade)/,
+  );
+  expect((await runOn(file, restore, losing)).code).toBe(1);
+  const named = async () => (await runOn(`${file}-next`, backup, follower)).text;
+  expect(await named()).toMatch(/the database unmade, whose.*the rest of in\/use, whose/s);
+  expect(gunzipSync(await readFile(`${file}-next.incomplete`)).toString()).not.toContain('tercet-restoring');
   await world.must(dora, `GET ${path}/a`);
+
   await restored('--database', name, '--document', 'a');
-  expect(await runOn(file, backup, follower)).toEqual(gap);
-  await restored('--database', name);
-  await expect.poll(named, patience).toEqual([0, 0, 0]);
-
-  // A restore of the whole cluster may end between two databases.
-  await interrupt();
-  await restored('--database', name);
-  expect(await runOn(file, backup, follower)).toEqual(gap);
-  await interrupt('--database', name);
+  await restored('--database', 'unmade');
+  expect(await named()).toContain('the rest of in/use');
+  expect(await named()).not.toContain('unmade');
+  await expect(abandon('--as', 'other')).rejects.toThrow('takes no --as');
+  expect(await abandon('--database', name)).toEqual({
+    code: 0,
+    text: `${name} keeps the documents that it has.\n`,
+  });
+  expect(await named()).not.toContain('in/use');
   await restored();
-  await expect.poll(named, patience).toEqual([0, 0, 0]);
-
-  // The note of a restore is no data, so a backup does not carry it on.
-  await interrupt('--database', name);
-  expect(await runOn(file, backup, follower)).toEqual(gap);
-  expect(gunzipSync(await readFile(`${file}.incomplete`)).toString()).not.toContain('tercet-restoring');
-  await world.must('root', `DELETE /_users/_local/tercet-restoring-${encodeURIComponent(name)}`);
-  await backUp();
+  await expect(restored('--database', name, '--as', 'Typo')).rejects.toThrow(OptionsError);
+  expect(await halfRestored()).toEqual([]);
 }, 90_000);
 
 test('--replace says which settings it sets back', async () => {

@@ -234,6 +234,19 @@ test('a node that is down costs only the data that it alone holds, and the backu
   await world.must('root', `GET /${missing[0]}/cart`);
 }, 90_000);
 
+test('a backup is whole again once a dead owner has been removed', async () => {
+  const world = await threeNodes();
+  onTestFinished(() => world.close());
+  await world.must('root', 'PUT /carts?strategy=leaderless');
+  await world.caughtUp();
+  const { leader } = await world.must('root', 'GET /_cluster');
+  const [asked, lost] = world.nodes.filter(({ name }) => name !== leader) as [TercetNode, TercetNode];
+  await world.stop(lost);
+  await world.must('root', `DELETE /_cluster/nodes/${lost.name}`, undefined, asked);
+  const told = await runOn(await newFile(), backup, asked);
+  expect(told.code, told.text).toBe(0);
+}, 60_000);
+
 test('a backup that may lack writes of a silent node has its own exit code, and counts for no metric', async () => {
   const world = await threeNodes();
   onTestFinished(() => world.close());

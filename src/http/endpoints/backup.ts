@@ -22,7 +22,11 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
-import { isHalfRestored, readRestoreNotes, restoreNoteId } from '../../database/unfinished-restores.ts';
+import {
+  isClosedByRestore,
+  readRestoreNotes,
+  restoreNotePrefix,
+} from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure, noDatabase, TercetError } from '../../errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
@@ -67,6 +71,10 @@ export async function backUp(exchange: Exchange): Promise<void> {
     const madeAt = new Date();
     const here = new Set(taken.map(({ database }) => database.name));
     const away = names.filter((name) => !here.has(name) && services.databases.has(name));
+    const elsewhere = new Set(away);
+    const unmade = query.has('database')
+      ? []
+      : [...notes].filter((name) => !here.has(name) && !elsewhere.has(name));
     lines.json({
       tercet_backup: backupFormat,
       made_at: madeAt.toISOString(),
@@ -77,11 +85,13 @@ export async function backUp(exchange: Exchange): Promise<void> {
       behind,
       databases: [...here],
     });
+    for (const database of unmade)
+      lines.json({ lacks: `the database ${database}, whose restore has not ended`, database });
     for (const each of taken) await writeDatabase(lines, each);
     lines.end();
     const isWhole =
       !query.has('database') &&
-      away.length + behind.length === 0 &&
+      away.length + behind.length + unmade.length === 0 &&
       taken.every(({ lacks }) => lacks.length === 0);
     if (isWhole && query.get('confirm') !== 'later')
       exchange.response.once('finish', () => count(exchange, madeAt.getTime()));
@@ -172,9 +182,8 @@ function take(
   release: () => void,
   notes: ReadonlySet<string>,
 ): Taken {
-  const lacks = isHalfRestored(database, notes)
-    ? [`the rest of ${database.name}, whose restore has not ended`]
-    : [];
+  const isUnfinished = notes.has(database.name) || isClosedByRestore(database);
+  const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
@@ -212,7 +221,7 @@ async function writeDatabase(lines: Lines, { database, lacks, settings, snapshot
     }
     for await (const documents of snapshot.localDocuments) {
       for (const { body, id } of documents) {
-        const isRestoreNote = name === '_users' && id.startsWith(restoreNoteId());
+        const isRestoreNote = name === '_users' && id.startsWith(restoreNotePrefix);
         if (!isRestoreNote && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
       }
       await lines.flushIfFull();

@@ -134,7 +134,7 @@ async function removeCopied(
 }
 
 function notCopied(name: string): string {
-  return `${name} did not answer: writes to multi-leader databases that no other node has copied yet are on its disk only.`;
+  return `${name} did not answer: writes to multi-leader and leaderless databases that no other node has copied yet are on its disk only.`;
 }
 
 /** A leader does not remove itself: it hands over, and its successor answers the request. */

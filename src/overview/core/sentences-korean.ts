@@ -119,7 +119,7 @@ export const korean: Sentences = {
     ],
     restoring: ({ databases }) => [
       `${databases} 데이터베이스의 복원이 끝나지 않았습니다.`,
-      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하는 방법은 docs/operating/backup.md 문서에 있습니다.',
+      '`tercet restore` 명령이 실행 중이면 기다리세요. 아니라면 같은 복원을 다시 실행하세요. 복원을 포기하려면 `tercet restore --abandon` 명령을 실행하세요.',
     ],
     fewCopies: ({ databases, nodes }) => [
       `${databases} 데이터베이스의 복제본이 모자랍니다.`,
@@ -181,6 +181,7 @@ export const korean: Sentences = {
   writes: '모든 데이터베이스에 쓸 수 있습니다.',
   writesAt: (nodes) => `${nodes} 노드를 통해 모든 데이터베이스에 쓸 수 있습니다.`,
   hasLeader: '클러스터에 리더가 있습니다.',
+  twoVoters: '투표 노드 둘 중 하나만 멈춰도 과반을 잃습니다. 세 번째 투표 노드나 위트니스를 추가하세요.',
   noSpare: '투표 노드가 하나 더 멈추면 과반을 잃습니다.',
   unknown: '쓰기에 영향이 있는지는 다음 응답에서 알 수 있습니다.',
   outside: (node) => `${node} 노드는 클러스터의 쓰기를 받지 않습니다.`,

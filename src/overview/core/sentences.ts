@@ -122,7 +122,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
   ],
   restoring: ({ databases }) => [
     `The restore of ${databases} is not complete.`,
-    'Wait if `tercet restore` is running. Otherwise run the same restore again, or abandon it as docs/operating/backup.md says.',
+    'Wait if `tercet restore` is running. Otherwise run the same restore again, or give it up with `tercet restore --abandon`.',
   ],
   fewCopies: ({ databases, nodes }) => [
     `There are too few copies of ${databases}.`,
@@ -181,6 +181,7 @@ export const english = {
   writes: 'All databases take writes.',
   writesAt: (nodes: string) => `All databases take writes through ${nodes}.`,
   hasLeader: 'The cluster has a leader.',
+  twoVoters: 'The cluster needs both of its voters: add a third one, or a witness.',
   noSpare: 'No further voter may fail.',
   unknown: 'The next answer will show whether writes are affected.',
   outside: (node: string) => `${node} takes no writes for the cluster.`,

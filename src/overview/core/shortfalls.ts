@@ -6,7 +6,7 @@
  * A silent member keeps its disk: its copy exists, and is only out of reach.
  */
 
-import type { Overview, Placement, SomeDatabases } from './overview.ts';
+import type { Health, Overview, Placement, SomeDatabases } from './overview.ts';
 import { type AnsweringNode, namesOf, type Situation, situationOf } from './situation.ts';
 
 /**
@@ -52,7 +52,7 @@ export function shortfallsOf(situation: Situation): Shortfalls {
   const serving = answering.filter(({ cluster: { disk, kind } }) => kind !== null || disk);
   const reached = namesOf([...serving, ...silent.filter(({ late }) => late)]);
   const found = { unreachable: none, unreadable: none, few_copies: none, one_copy: none };
-  for (const placement of placementsIn(answering)) {
+  for (const placement of latestOf(answering, 'placements') ?? []) {
     const { owners, r, wanted } = placement;
     const inReach = owners.filter((owner) => reached.includes(owner));
     const missing = owners.filter((owner) => !reached.includes(owner));
@@ -72,8 +72,8 @@ export function shortfallsOf(situation: Situation): Shortfalls {
   return {
     ...found,
     local: voters > 1 ? onOneNode(answering) : none,
-    restoring: onAnyNode(answering, 'restoring'),
-    lost: onAnyNode(answering, 'lost'),
+    restoring: { ...none, ...latestOf(answering, 'restoring') },
+    lost: lostOnAnyNode(answering),
   };
 }
 
@@ -87,12 +87,12 @@ export function listed({ databases, names }: SomeDatabases, more: (count: number
   return names.join(', ') + (databases > names.length ? more(databases - names.length) : '');
 }
 
-/** As the node has them that has applied most of the cluster's log. */
-function placementsIn(answering: readonly AnsweringNode[]): readonly Placement[] {
+/** As the node has it that has applied most of the cluster's log. A node that catches up passes through states that have long ended. */
+function latestOf<Key extends keyof Health>(answering: readonly AnsweringNode[], key: Key) {
   const [best] = answering
-    .filter(({ cluster, health }) => health?.placements && cluster.kind !== 'witness')
+    .filter(({ cluster, health }) => health?.[key] && cluster.kind !== 'witness')
     .toSorted((left, right) => right.cluster.applied - left.cluster.applied);
-  return best?.health?.placements ?? [];
+  return best?.health?.[key];
 }
 
 function fillingOn(answering: readonly AnsweringNode[], node: string, { owners, r, wanted }: Placement) {
@@ -132,8 +132,8 @@ function onOneNode(answering: readonly AnsweringNode[]): Shortfall {
 }
 
 /** Several nodes may report one database, and each names only the first few. So a large number is a lower bound. */
-function onAnyNode(answering: readonly AnsweringNode[], kind: 'restoring' | 'lost'): Shortfall {
-  const told = answering.flatMap(({ health }) => health?.[kind] ?? []);
+function lostOnAnyNode(answering: readonly AnsweringNode[]): Shortfall {
+  const told = answering.flatMap(({ health }) => health?.lost ?? []);
   const names = [...new Set(told.flatMap((each) => each.names))].sort();
   const databases = Math.max(names.length, ...told.map((each) => each.databases));
   return { ...none, databases, names: names.slice(0, namesMax) };

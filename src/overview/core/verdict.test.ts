@@ -139,6 +139,21 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ],
   ['lost', 'bad', { n3: { health: { lost: { databases: 1, names: ['a$(b)'] } } } }, '--database NAME'],
   ['well', 'good', { n3: { health: { local: { databases: 1, names: ['a-1'] } } } }, '`PUT /a-1?'],
+  [
+    'well',
+    'good',
+    {
+      all: { health: { restoring: { databases: 0, names: [] } } },
+      n3: { applied: 0, health: { restoring: carts } },
+    },
+    writes,
+  ],
+  [
+    'well',
+    'good',
+    { n1: { nodes: members.with(2, { ...members[2]!, kind: 'learner' }) } },
+    'both of its voters',
+  ],
   ['lagging', 'warn', { n1: { nodes: members.with(2, { ...members[2]!, lag_ms: 6_000 }) } }, 'n3 is behind'],
   ['copying', 'warn', { n1: behind('oregon') }, 'oregon'],
   ['tooFewNodes', 'bad', { all: needing({ ...ledger, followers: 3 }) }, unconfirmed],

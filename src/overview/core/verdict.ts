@@ -48,8 +48,9 @@ export function verdictOf(overview: Overview | undefined, words: Sentences, time
   ];
   if (first === undefined && limits.length === 0) {
     const what = words.well(situation.answering.length, situation.view.node);
-    const [effect, action] = [freedomOf(situation, words), singleCopiesOf(shortfalls, words)];
-    return { cause: 'well', tone: 'good', what, effect, action, others };
+    const votes = situation.group.electors.length === 2 ? [words.twoVoters] : [];
+    const action = [...votes, ...singleCopiesOf(shortfalls, words)].join(' ');
+    return { cause: 'well', tone: 'good', what, effect: freedomOf(situation, words), action, others };
   }
   const advice = first ?? adviceOf({ cause: 'electing', nodes: [] }, words, timeBefore);
   if (outside.includes(advice.cause))
@@ -106,11 +107,12 @@ function incompleteOf(shortfalls: Shortfalls, words: Sentences): readonly string
 }
 
 /** A single copy that somebody has asked for is no fault, but the operator should know of it. */
-function singleCopiesOf(shortfalls: Shortfalls, words: Sentences): string {
+function singleCopiesOf(shortfalls: Shortfalls, words: Sentences): readonly string[] {
   return (['one_copy', 'local'] as const)
     .filter((kind) => shortfalls[kind].databases > 0)
-    .map((kind) => words.singleCopy[kind](listed(shortfalls[kind], words.more), onlyNameOf(shortfalls[kind])))
-    .join(' ');
+    .map((kind) =>
+      words.singleCopy[kind](listed(shortfalls[kind], words.more), onlyNameOf(shortfalls[kind])),
+    );
 }
 
 /** The writes that go on without a leader of the cluster. */

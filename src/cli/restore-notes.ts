@@ -1,0 +1,68 @@
+/** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
+
+import type { SecurityObject } from '../database/model.ts';
+import { restoreNotePrefix, restoreNoteRange } from '../database/unfinished-restores.ts';
+import { eachSideBySide } from '../runtime/side-by-side.ts';
+import { call, securityOf, unlessMissing } from './restore-calls.ts';
+import type { RunningNode } from './running-node.ts';
+
+const writesAtOnce = 32;
+
+interface Note {
+  readonly security?: SecurityObject;
+}
+
+/** A cluster whose `_users` was deleted keeps no notes. */
+export class RestoreNotes {
+  readonly #node: RunningNode;
+  readonly #earlier: ReadonlyMap<string, Note>;
+
+  private constructor(node: RunningNode, earlier: ReadonlyMap<string, Note>) {
+    this.#node = node;
+    this.#earlier = earlier;
+  }
+
+  static async read(node: RunningNode): Promise<RestoreNotes> {
+    // A node catches up with the leader before it gives an admin a `_security`, so the list has all notes.
+    if ((await securityOf(node, '_users')) === undefined) return new RestoreNotes(node, new Map());
+    const query = new URLSearchParams({
+      startkey: JSON.stringify(restoreNoteRange.startKey),
+      endkey: JSON.stringify(restoreNoteRange.endKey),
+      include_docs: 'true',
+    });
+    type Listed = { readonly rows: readonly { readonly id: string; readonly doc: Note }[] };
+    const { rows } = await call<Listed>(node, 'GET', `/_users/_local_docs?${query}`);
+    return new RestoreNotes(
+      node,
+      new Map(rows.map(({ doc, id }) => [id.slice(restoreNotePrefix.length), doc])),
+    );
+  }
+
+  /** The databases that earlier restores have left unfinished. */
+  get unfinished(): readonly string[] {
+    return [...this.#earlier.keys()];
+  }
+
+  /** The rights that an interrupted replacement has saved. */
+  savedRights(database: string): SecurityObject | undefined {
+    return this.#earlier.get(database)?.security;
+  }
+
+  begin(databases: readonly string[]): Promise<void> {
+    const unnoted = databases.filter((database) => !this.#earlier.has(database));
+    return eachSideBySide(unnoted, writesAtOnce, (database) => this.#send('PUT', database, {}));
+  }
+
+  saveRights(database: string, security: SecurityObject): Promise<void> {
+    return this.#send('PUT', database, { security });
+  }
+
+  end(database: string): Promise<void> {
+    return this.#send('DELETE', database);
+  }
+
+  async #send(method: 'PUT' | 'DELETE', database: string, note?: Note): Promise<void> {
+    const name = (restoreNotePrefix + database).slice('_local/'.length);
+    await unlessMissing(call(this.#node, method, `/_users/_local/${encodeURIComponent(name)}`, note));
+  }
+}
