@@ -127,6 +127,8 @@ async function openLink(target: number): Promise<Link> {
       }
     },
     heal: () => {
+      // A second pipe would pass each chunk on twice.
+      if (!isCut) return;
       isCut = false;
       for (const [incoming, outgoing] of pairs) {
         incoming.pipe(outgoing);
