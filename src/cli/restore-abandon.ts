@@ -3,6 +3,7 @@
 import { OptionsError } from '../config.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { Progress } from './progress.ts';
+import { securityOf } from './restore-calls.ts';
 import { RestoreNotes } from './restore-notes.ts';
 import { reopen } from './restored-rights.ts';
 import { nodeFlags, RunningNodeError, runningNode } from './running-node.ts';
@@ -24,11 +25,20 @@ export async function abandon(
   const node = runningNode(values, process.env);
   try {
     const notes = await RestoreNotes.read(node);
-    const names = values.get('database') ?? notes.unfinished;
+    const unfinished = new Set(notes.unfinished);
+    const names = values.get('database') ?? [...unfinished];
     await eachSideBySide(names, databasesAtOnce, async (name) => {
-      const exists = await reopen(node, name, notes);
+      const present = await securityOf(node, name);
+      if (!unfinished.has(name) && present?.tercet_restoring !== true)
+        return progress.print(`No restore into ${name} is unfinished.`);
+      // A shared database that is missing stays in the lists of its people, so that their devices keep the last copies.
+      if (present !== undefined) await reopen(node, name, present, notes);
       await notes.end(name);
-      progress.print(`${name} ${exists ? 'keeps the documents that it has' : 'does not exist'}.`);
+      const state =
+        present === undefined
+          ? 'It does not exist, and a later restore gives it the rights of the backup.'
+          : 'It keeps the documents that it has.';
+      progress.print(`The restore into ${name} is given up. ${state}`);
     });
     if (names.length === 0) progress.print('No restore is unfinished.');
     return 0;

@@ -9,7 +9,7 @@ import type { RunningNode } from './running-node.ts';
 const writesAtOnce = 32;
 
 interface Note {
-  readonly security?: SecurityObject;
+  readonly security?: SecurityObject | undefined;
 }
 
 /** A cluster whose `_users` was deleted keeps no notes. */
@@ -53,7 +53,7 @@ export class RestoreNotes {
     return eachSideBySide(unnoted, writesAtOnce, (database) => this.#send('PUT', database, {}));
   }
 
-  saveRights(database: string, security: SecurityObject): Promise<void> {
+  saveRights(database: string, security: SecurityObject | undefined): Promise<void> {
     return this.#send('PUT', database, { security });
   }
 

@@ -43,6 +43,37 @@ export async function grownReplication(
   return grown;
 }
 
+/**
+ * Creates the database with as many of these settings as the cluster takes. One with fewer nodes than the original may refuse the
+ * counts. The resolver always stays, because its marks would be lost without it.
+ * @returns in `lacks`, a sentence about the settings that were refused
+ */
+export async function create(node: RunningNode, name: string, { owners: _, ...wished }: Replication) {
+  const { n, pr, pw, r, w, ...uncounted } = wished;
+  const { resolver, strategy } = wished;
+  const attempts: readonly (readonly [Replication, string?])[] = [
+    [wished],
+    ...(n === undefined ? [] : [[uncounted, 'It has the usual numbers of replicas'] as const]),
+    [
+      { strategy, resolver },
+      `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`,
+    ],
+  ];
+  let refusal: RunningNodeError | undefined;
+  for (const [replication, what] of attempts) {
+    try {
+      await call(node, 'PUT', pathOf(name), { replication });
+      return { isNew: true, lacks: what && `${what}: ${refusal?.message}` };
+    } catch (error) {
+      if (!(error instanceof RunningNodeError)) throw error;
+      if (error.answer?.status === 412) return { isNew: false };
+      if (error.answer?.status !== 400 || name.startsWith('_')) throw error;
+      refusal = error;
+    }
+  }
+  throw refusal;
+}
+
 /** The template that holds under this name, in the cluster of the original. */
 export function templateOf({ database, security }: Original, name = database): string | undefined {
   // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.

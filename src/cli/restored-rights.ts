@@ -32,6 +32,7 @@ export interface RightsOutcome {
 
 interface RightsOptions {
   readonly name: string;
+  readonly restoreNotes: RestoreNotes;
   readonly settings: Original;
   /** Undefined: the whole database is restored. */
   readonly ids: ReadonlySet<string> | undefined;
@@ -40,15 +41,18 @@ interface RightsOptions {
 export class RestoredRights {
   readonly #node: RunningNode;
   readonly #name: string;
+  readonly #notes: RestoreNotes;
   readonly #isWhole: boolean;
   readonly #backedUp: SecurityObject;
   #kind: RightsOutcome['kind'];
   #security: SecurityObject;
+  #isSaved = false;
   #isMarked = false;
 
-  constructor(node: RunningNode, { ids, name, settings }: RightsOptions) {
+  constructor(node: RunningNode, { ids, name, restoreNotes, settings }: RightsOptions) {
     this.#node = node;
     this.#name = name;
+    this.#notes = restoreNotes;
     this.#isWhole = ids === undefined;
     this.#backedUp = withoutMark(settings.security ?? adminsOnly);
     const isShared = hasManagers(this.#backedUp);
@@ -62,16 +66,13 @@ export class RestoredRights {
   }
 
   /** Comes before the creation. A replaced database is deleted, and devices see no removal; see sharing/replacements.ts. */
-  async prepare(replaces: boolean, notes: RestoreNotes): Promise<void> {
-    // An earlier replacement may have ended after the deletion.
-    const saved = notes.savedRights(this.#name);
-    const present = replaces ? await securityOf(this.#node, this.#name) : undefined;
-    const isInUse = present !== undefined && !isDeepStrictEqual(present, adminsOnly);
-    const kept = isInUse ? withoutMark(present) : (saved ?? present);
+  async prepare(replaces: boolean): Promise<void> {
+    this.#isSaved = replaces || this.#notes.savedRights(this.#name) !== undefined;
+    const kept = this.#isSaved ? await rightsToKeep(this.#node, this.#name, this.#notes) : undefined;
     if (kept === undefined) return;
     [this.#kind, this.#security] = ['kept', kept];
     if (!replaces) return;
-    await notes.saveRights(this.#name, kept);
+    await this.#notes.saveRights(this.#name, kept);
     if (hasManagers(kept)) await noteReplacement(this.#node, this.#name, kept);
     await unlessMissing(call(this.#node, 'DELETE', pathOf(this.#name)));
   }
@@ -80,6 +81,8 @@ export class RestoredRights {
   async settle(inUse: SecurityObject | undefined): Promise<void> {
     if (inUse === undefined) await this.#give();
     else this.#keep(inUse);
+    // From now on the database has its rights itself, where an admin may change them.
+    if (this.#isSaved) await this.#notes.saveRights(this.#name, undefined);
     if (hasManagers(this.#security)) await noteReplacement(this.#node, this.#name, undefined);
   }
 
@@ -113,19 +116,40 @@ export class RestoredRights {
   }
 }
 
-/**
- * Opens a database whose restore is given up. One that a replacement has deleted stays in the lists of its people, so their devices
- * keep the last copies. @returns whether it exists
- */
-export async function reopen(node: RunningNode, name: string, notes: RestoreNotes): Promise<boolean> {
-  const present = await securityOf(node, name);
-  if (present === undefined) return false;
-  const rights = isDeepStrictEqual(present, adminsOnly)
-    ? (notes.savedRights(name) ?? present)
-    : withoutMark(present);
+/** Opens an existing database whose restore is given up. */
+export async function reopen(
+  node: RunningNode,
+  name: string,
+  present: SecurityObject,
+  notes: RestoreNotes,
+): Promise<void> {
+  const rights = (await rightsToKeep(node, name, notes)) ?? present;
   if (!isDeepStrictEqual(rights, present)) await call(node, 'PUT', `${pathOf(name)}/_security`, rights);
   if (hasManagers(rights)) await noteReplacement(node, name, undefined);
-  return true;
+}
+
+/** The present rights, or the saved ones of a database that an interrupted replacement has left missing, or as it was created. */
+async function rightsToKeep(
+  node: RunningNode,
+  name: string,
+  notes: RestoreNotes,
+): Promise<SecurityObject | undefined> {
+  const [present, saved] = [await securityOf(node, name), notes.savedRights(name)];
+  if (present === undefined) return saved;
+  const isBare =
+    saved !== undefined &&
+    !isDeepStrictEqual(saved, present) &&
+    (await securityInUse(node, name)) === undefined;
+  return isBare ? saved : withoutMark(present);
+}
+
+/** Undefined for a database that is as it was created: it has no document, and only admins may use it. */
+export async function securityInUse(node: RunningNode, name: string): Promise<SecurityObject | undefined> {
+  const path = pathOf(name);
+  const security = await call<SecurityObject>(node, 'GET', `${path}/_security`);
+  if (!isDeepStrictEqual(security, adminsOnly)) return security;
+  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', path);
+  return doc_count === 0 && doc_del_count === 0 ? undefined : security;
 }
 
 /** Without `_templates` no device removes a database, so nothing needs to be noted. */

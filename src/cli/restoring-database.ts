@@ -1,6 +1,5 @@
 /** Restores one database of a backup: makes it if it is missing, then fills it in batches of bounded size. */
 
-import { isDeepStrictEqual } from 'node:util';
 import type { SecurityObject } from '../database/model.ts';
 import { defaultSettings } from '../database/settings.ts';
 import type { Revision } from '../document/graph/revision.ts';
@@ -21,10 +20,16 @@ import {
   type LeafDetails,
   readBackedUp,
 } from './restored-documents.ts';
-import { changedSettings, grownReplication, leavesTemplate, withoutMerges } from './restored-replication.ts';
-import { RestoredRights } from './restored-rights.ts';
+import {
+  changedSettings,
+  create,
+  grownReplication,
+  leavesTemplate,
+  withoutMerges,
+} from './restored-replication.ts';
+import { RestoredRights, securityInUse } from './restored-rights.ts';
 import type { RightsReport } from './rights-report.ts';
-import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+import { patiently, type RunningNode } from './running-node.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
@@ -231,45 +236,26 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
   const isOutside = leavesTemplate(settings, name);
   const grown = await grownReplication(node, settings);
   const replication = isOutside ? withoutMerges(grown) : grown;
-  const { owners: _, strategy, ...counts } = replication;
   const put = (at: string, value: unknown) => call(node, 'PUT', `${path}${at}`, value);
   const notes: string[] = [];
-  const create = (wished: object) =>
-    put('', { replication: wished }).then(
-      () => true,
-      (error: unknown) => {
-        if (error instanceof RunningNodeError && error.answer?.status === 412) return false;
-        throw error;
-      },
-    );
   // The next run could not tell this, once the database is deleted.
   const changed = replaces ? await changedSettings(node, path, replication) : undefined;
   if (changed !== undefined)
     progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
   const rights = new RestoredRights(node, options);
-  await rights.prepare(replaces, options.restoreNotes);
-  let isNew: boolean;
-  try {
-    isNew = await create({ strategy, ...counts });
-  } catch (error) {
-    const status = error instanceof RunningNodeError ? error.answer?.status : undefined;
-    if (status === 400 && !name.startsWith('_')) {
-      // A cluster with fewer nodes than the original one may refuse the replica counts. Without the rule, the marks would be lost.
-      isNew = await create({ strategy, resolver: counts.resolver });
-      if (isNew)
-        notes.push(
-          `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases: ${(error as Error).message}`,
-        );
-    } else throw error;
-  }
+  await rights.prepare(replaces);
+  const { isNew, lacks } = await create(node, name, replication);
+  if (isNew && lacks !== undefined) notes.push(lacks);
   if (isNew && isOutside)
     notes.push(
       `The rule and the quota of the template of ${settings.database} do not apply to it, so it merges no conflicts.`,
     );
-  if (isNew && Number(counts.n) > Number(settings.replication?.n))
-    notes.push(`It has n=${counts.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
+  if (isNew && lacks === undefined && Number(replication.n) > Number(settings.replication?.n))
+    notes.push(
+      `It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`,
+    );
   // An admin's app may have created a replaced database again, before this command did.
-  const inUse = isNew || replaces ? undefined : await securityInUse(node, path);
+  const inUse = isNew || replaces ? undefined : await securityInUse(node, name);
   if (inUse === undefined) {
     const unusual = [
       { at: '/_revs_limit', value: revs_limit, usual: defaultSettings.revisionsLimit },
@@ -281,12 +267,4 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
   await rights.settle(inUse);
   if (ids === undefined || inUse === undefined) rightsReport.noteDatabase(rights.outcome);
   return { isNew, notes, rights };
-}
-
-/** Undefined for a database that is as it was created: it has no document, and only admins may use it. */
-async function securityInUse(node: RunningNode, path: string): Promise<SecurityObject | undefined> {
-  const security = await call<SecurityObject>(node, 'GET', `${path}/_security`);
-  if (!isDeepStrictEqual(security, defaultSettings.security)) return security;
-  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', path);
-  return doc_count === 0 && doc_del_count === 0 ? undefined : security;
 }

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { backup } from '../../src/cli/backup.ts';
 import { restore } from '../../src/cli/restore.ts';
 import { OptionsError } from '../../src/config.ts';
+import { adminsOnly } from '../../src/database/settings.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { shortfallsIn } from '../../src/overview/core/shortfalls.ts';
@@ -325,6 +326,27 @@ test.each(['run again', 'abandoned'] as const)(
   120_000,
 );
 
+test.each([/^\/closed-since\/_restore/, /^\/closed-since$/])(
+  'a database that an admin has closed since --replace was interrupted at %s stays closed',
+  async (lost) => {
+    const words = ['--database', 'closed-since', '--replace'];
+    await world.must('root', 'PUT /closed-since');
+    onTestFinished(() => world.must('root', 'DELETE /closed-since'));
+    await world.must('root', 'PUT /closed-since/a', {});
+    await backUp();
+    const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), lost);
+    for (const remedy of [() => abandon(), () => restored(...words)]) {
+      await restored(...words);
+      await world.must('root', 'PUT /closed-since/_security', { members: { names: ['dora'] } });
+      expect((await runOn(file, restore, losing, ...words)).code).toBe(1);
+      await world.must('root', 'PUT /closed-since/_security', adminsOnly);
+      await remedy();
+      expect(await world.must('root', 'GET /closed-since/_security')).toEqual(adminsOnly);
+    }
+  },
+  60_000,
+);
+
 test('an interrupted restore names each database that it has not completed, and shuts nobody out of one in use', async () => {
   const [name, dora] = ['in/use', world.person()];
   const path = `/${encodeURIComponent(name)}`;
@@ -353,9 +375,10 @@ test('an interrupted restore names each database that it has not completed, and 
   await expect(abandon('--as', 'other')).rejects.toThrow('takes no --as');
   expect(await abandon('--database', name)).toEqual({
     code: 0,
-    text: `${name} keeps the documents that it has.\n`,
+    text: `The restore into ${name} is given up. It keeps the documents that it has.\n`,
   });
   expect(await named()).not.toContain('in/use');
+  expect((await abandon('--database', name)).text).toBe(`No restore into ${name} is unfinished.\n`);
   await restored();
   await expect(restored('--database', name, '--as', 'Typo')).rejects.toThrow(OptionsError);
   expect(await halfRestored()).toEqual([]);

@@ -237,14 +237,22 @@ test('a node that is down costs only the data that it alone holds, and the backu
 test('a backup is whole again once a dead owner has been removed', async () => {
   const world = await threeNodes();
   onTestFinished(() => world.close());
-  await world.must('root', 'PUT /carts?strategy=leaderless');
+  await world.must('root', 'PUT /carts?strategy=leaderless&read_repair=blocking');
   await world.caughtUp();
   const { leader } = await world.must('root', 'GET /_cluster');
   const [asked, lost] = world.nodes.filter(({ name }) => name !== leader) as [TercetNode, TercetNode];
   await world.stop(lost);
   await world.must('root', `DELETE /_cluster/nodes/${lost.name}`, undefined, asked);
-  const told = await runOn(await newFile(), backup, asked);
+  const file = await newFile();
+  const told = await runOn(file, backup, asked);
   expect(told.code, told.text).toBe(0);
+
+  // The backup has three owners, and the cluster has two nodes.
+  expect((await runOn(file, restore, asked, '--database', 'carts', '--replace')).code).toBe(0);
+  expect(await world.must('root', 'GET /carts/_replication', undefined, asked)).toMatchObject({
+    n: 2,
+    read_repair: 'blocking',
+  });
 }, 60_000);
 
 test('a backup that may lack writes of a silent node has its own exit code, and counts for no metric', async () => {
