@@ -3,6 +3,7 @@
 import type { SecurityObject } from '../database/model.ts';
 import { restoreNotePrefix, restoreNoteRange } from '../database/unfinished-restores.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
+import type { Progress } from './progress.ts';
 import { call, securityOf, unlessMissing } from './restore-calls.ts';
 import type { RunningNode } from './running-node.ts';
 
@@ -48,9 +49,15 @@ export class RestoreNotes {
     return this.#earlier.get(database)?.security;
   }
 
-  begin(databases: readonly string[]): Promise<void> {
+  begin(databases: readonly string[], progress: Progress): Promise<void> {
     const unnoted = databases.filter((database) => !this.#earlier.has(database));
-    return eachSideBySide(unnoted, writesAtOnce, (database) => this.#send('PUT', database, {}));
+    let noted = 0;
+    return eachSideBySide(unnoted, writesAtOnce, async (database) => {
+      await this.#send('PUT', database, {});
+      noted += 1;
+      if (noted % 1_000 === 0)
+        progress.show(`Preparing the restore: ${noted.toLocaleString('en')} databases`);
+    });
   }
 
   saveRights(database: string, security: SecurityObject | undefined): Promise<void> {

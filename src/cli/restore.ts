@@ -78,7 +78,11 @@ export async function restore(argv: readonly string[]): Promise<number> {
       const restoring = { node, report, restoreNotes: await RestoreNotes.read(node), wish };
       // Chosen documents leave no database half restored, and complete none.
       const isWhole = wish.ids === undefined;
-      if (isWhole) await restoring.restoreNotes.begin(names.map((name) => wish.as ?? name));
+      if (isWhole)
+        await restoring.restoreNotes.begin(
+          names.map((name) => wish.as ?? name),
+          progress,
+        );
       if (names.length > 1 && names.includes(templatesDatabase)) await putBackUserTemplate(path, restoring);
       for (const round of inRounds(names)) await putBack(linesIn(path), round, restoring);
       report.end();
