@@ -79,6 +79,7 @@ it('status asks any node for all of them', async () => {
   const { code, out } = await tercet(['status', '--url', follower.app.url]);
   expect(out.split('\n').map((line) => line.split(/ {2,}/))).toEqual([
     ['All is well: 2 nodes answer, and n1 leads. The cluster has a leader.'],
+    ['The cluster needs both of its voters: add a third one, or a witness.'],
     [''],
     ['n1 leads in term 4, with a quorum; committed up to 100.'],
     [''],
