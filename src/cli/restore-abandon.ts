@@ -1,6 +1,7 @@
 /** `tercet restore --abandon`: gives up restores that were interrupted, and leaves their databases as far as they got. */
 
 import { OptionsError } from '../config.ts';
+import { isClosedByRestore } from '../database/unfinished-restores.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { Progress } from './progress.ts';
 import { securityOf } from './restore-calls.ts';
@@ -29,8 +30,8 @@ export async function abandon(
     const names = values.get('database') ?? [...unfinished];
     await eachSideBySide(names, databasesAtOnce, async (name) => {
       const present = await securityOf(node, name);
-      if (!unfinished.has(name) && present?.tercet_restoring !== true)
-        return progress.print(`No restore into ${name} is unfinished.`);
+      const isClosed = present !== undefined && isClosedByRestore(present);
+      if (!unfinished.has(name) && !isClosed) return progress.print(`No restore into ${name} is unfinished.`);
       // A shared database that is missing stays in the lists of its people, so that their devices keep the last copies.
       if (present !== undefined) await reopen(node, name, present, notes);
       await notes.end(name);

@@ -1,5 +1,6 @@
 /** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
 
+import { documentPath } from '../client/paths.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { restoreNotePrefix, restoreNoteRange } from '../database/unfinished-restores.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
@@ -69,7 +70,8 @@ export class RestoreNotes {
   }
 
   async #send(method: 'PUT' | 'DELETE', database: string, note?: Note): Promise<void> {
-    const name = (restoreNotePrefix + database).slice('_local/'.length);
-    await unlessMissing(call(this.#node, method, `/_users/_local/${encodeURIComponent(name)}`, note));
+    await unlessMissing(
+      call(this.#node, method, `/_users/${documentPath(restoreNotePrefix + database)}`, note),
+    );
   }
 }

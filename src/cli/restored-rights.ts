@@ -14,6 +14,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isSystemDatabase, templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
+import { isClosedByRestore } from '../database/unfinished-restores.ts';
 import { replacementsId } from '../sharing/replacements.ts';
 import { hasManagers } from '../sharing/rights.ts';
 import { call, pathOf, securityOf, unlessMissing } from './restore-calls.ts';
@@ -67,8 +68,12 @@ export class RestoredRights {
 
   /** Comes before the creation. A replaced database is deleted, and devices see no removal; see sharing/replacements.ts. */
   async prepare(replaces: boolean): Promise<void> {
-    this.#isSaved = replaces || this.#notes.savedRights(this.#name) !== undefined;
-    const kept = this.#isSaved ? await rightsToKeep(this.#node, this.#name, this.#notes) : undefined;
+    const saved = this.#notes.savedRights(this.#name);
+    this.#isSaved = replaces || saved !== undefined;
+    if (!this.#isSaved) return;
+    const present = await securityOf(this.#node, this.#name);
+    // An earlier replacement may have ended after the deletion.
+    const kept = present === undefined ? saved : await rightsToKeep(this.#node, this.#name, present, saved);
     if (kept === undefined) return;
     [this.#kind, this.#security] = ['kept', kept];
     if (!replaces) return;
@@ -96,7 +101,7 @@ export class RestoredRights {
 
   /** Leaves a database in use as it is. One with the mark got its rights from a restore that was interrupted. */
   #keep(present: SecurityObject): void {
-    this.#isMarked = this.#isWhole && present.tercet_restoring === true;
+    this.#isMarked = this.#isWhole && isClosedByRestore(present);
     const isAsGiven = isDeepStrictEqual(withoutMark(present), this.#security);
     if (!isAsGiven || (this.#kind === 'given' && !this.#isMarked)) this.#kind = 'kept';
     this.#security = withoutMark(present);
@@ -123,33 +128,38 @@ export async function reopen(
   present: SecurityObject,
   notes: RestoreNotes,
 ): Promise<void> {
-  const rights = (await rightsToKeep(node, name, notes)) ?? present;
+  const rights = await rightsToKeep(node, name, present, notes.savedRights(name));
   if (!isDeepStrictEqual(rights, present)) await call(node, 'PUT', `${pathOf(name)}/_security`, rights);
   if (hasManagers(rights)) await noteReplacement(node, name, undefined);
 }
 
-/** The present rights, or the saved ones of a database that an interrupted replacement has left missing, or as it was created. */
+/** The present rights, or the saved ones of a database that an interrupted replacement has left as it was created. */
 async function rightsToKeep(
   node: RunningNode,
   name: string,
-  notes: RestoreNotes,
-): Promise<SecurityObject | undefined> {
-  const [present, saved] = [await securityOf(node, name), notes.savedRights(name)];
-  if (present === undefined) return saved;
+  present: SecurityObject,
+  saved: SecurityObject | undefined,
+): Promise<SecurityObject> {
   const isBare =
-    saved !== undefined &&
-    !isDeepStrictEqual(saved, present) &&
-    (await securityInUse(node, name)) === undefined;
+    saved !== undefined && !isDeepStrictEqual(saved, present) && (await isAsCreated(node, name, present));
   return isBare ? saved : withoutMark(present);
 }
 
-/** Undefined for a database that is as it was created: it has no document, and only admins may use it. */
+/** Undefined for a database that is as it was created. */
 export async function securityInUse(node: RunningNode, name: string): Promise<SecurityObject | undefined> {
-  const path = pathOf(name);
-  const security = await call<SecurityObject>(node, 'GET', `${path}/_security`);
-  if (!isDeepStrictEqual(security, adminsOnly)) return security;
-  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', path);
-  return doc_count === 0 && doc_del_count === 0 ? undefined : security;
+  const security = await call<SecurityObject>(node, 'GET', `${pathOf(name)}/_security`);
+  return (await isAsCreated(node, name, security)) ? undefined : security;
+}
+
+/** Whether the database has no document, and only admins may use it. */
+async function isAsCreated(node: RunningNode, name: string, security: SecurityObject): Promise<boolean> {
+  if (!isDeepStrictEqual(security, adminsOnly)) return false;
+  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(
+    node,
+    'GET',
+    pathOf(name),
+  );
+  return doc_count === 0 && doc_del_count === 0;
 }
 
 /** Without `_templates` no device removes a database, so nothing needs to be noted. */

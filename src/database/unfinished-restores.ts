@@ -8,8 +8,8 @@
  * Only server admins read and write these documents, and the cluster's log takes them to every node.
  */
 
-import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
+import type { SecurityObject } from './model.ts';
 
 export const restoreNotePrefix = '_local/tercet-restoring/';
 
@@ -26,6 +26,6 @@ export async function readRestoreNotes(databases: Databases): Promise<ReadonlySe
 }
 
 /** A restore shuts users out of a database that it creates, by a mark in `_security`. */
-export function isClosedByRestore(database: Database): boolean {
-  return database.security().tercet_restoring === true;
+export function isClosedByRestore(security: SecurityObject): boolean {
+  return security.tercet_restoring === true;
 }

@@ -127,7 +127,10 @@ function incompleteIn(
     .filter(({ isLacking, isRetired }) => !isLacking && !isRetired);
   const namesWhere = (isSo: (database: (typeof open)[number]) => boolean) =>
     open.filter(isSo).map(({ name }) => name);
-  const restoring = new Set([...restoreNotes, ...namesWhere(isClosedByRestore)]);
+  const restoring = new Set([
+    ...restoreNotes,
+    ...namesWhere((database) => isClosedByRestore(database.security())),
+  ]);
   return {
     lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),
     restoring: [...restoring].reduce(withDatabase, noDatabases),

@@ -18,6 +18,7 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationChoice, SecurityObject } from '../database/model.ts';
 import { adminsOnly, type ConflictResolver, settingsFor } from '../database/settings.ts';
+import { isClosedByRestore } from '../database/unfinished-restores.ts';
 import { failure, TercetError } from '../errors.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -206,7 +207,7 @@ export class LeaderChanges implements RightChanges {
     const database = this.#context.databases.get(name);
     const security = database.security();
     // The restore reads the `_security` and writes it back at its end.
-    if (security.tercet_restoring === true && !by.isAdmin) throw beingRestored();
+    if (isClosedByRestore(security) && !by.isAdmin) throw beingRestored();
     return { database, security };
   }
 

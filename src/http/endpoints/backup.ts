@@ -182,7 +182,7 @@ function take(
   release: () => void,
   notes: ReadonlySet<string>,
 ): Taken {
-  const isUnfinished = notes.has(database.name) || isClosedByRestore(database);
+  const isUnfinished = notes.has(database.name) || isClosedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
   const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));

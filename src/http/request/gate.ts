@@ -14,6 +14,7 @@ import { peerProofHeader } from '../../access/peer-proof.ts';
 import { metricsRole, settingsOpenSignUp, userIdPrefix } from '../../access/user-documents.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabase } from '../../database/databases.ts';
+import { isClosedByRestore } from '../../database/unfinished-restores.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { DatabaseAccess, Exchange } from '../exchange/exchange.ts';
@@ -107,7 +108,7 @@ export function requireDatabaseLevel(exchange: Exchange, database: Database, lev
   else if (documentHooks(exchange, database) === undefined) {
     requireDatabaseReader(principal, database.security());
   } else if (level === 'list') access.requireAdmin(principal);
-  if (database.security().tercet_restoring !== true) return;
+  if (!isClosedByRestore(database.security())) return;
   const reason =
     'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
@@ -193,5 +194,5 @@ export function isSignUp({ method, principal, segments, services }: Exchange, da
   const isOpen =
     services.access.signUpByOption ?? settingsOpenSignUp(services.settings?.sections(), security);
   // During a restore a stranger could take the name of a user who is not back yet.
-  return isCreation && isOpen && security.tercet_restoring !== true;
+  return isCreation && isOpen && !isClosedByRestore(security);
 }
