@@ -47,9 +47,6 @@ import { WriteGate } from './replication/removal.ts';
 import { Certificates } from './runtime/certificates.ts';
 import { digest128 } from './runtime/digest.ts';
 import { Parts } from './runtime/parts.ts';
-import { createLog } from './runtime/pino-log.ts';
-import { systemClock } from './runtime/system-clock.ts';
-import { systemRandom } from './runtime/system-random.ts';
 import type { Strategies } from './services/strategy.ts';
 import { NodeSessions } from './sessions/sessions.ts';
 import type { Sharing } from './sharing/sharing.ts';
@@ -64,11 +61,12 @@ import {
   requireWriter,
 } from './wiring/access.ts';
 import { clusterRules, editReplicator } from './wiring/cluster.ts';
-import { createDatabases, followPlace, identify, loadDatabases, openStore } from './wiring/disk.ts';
+import { createDatabases, followPlace, identify, loadDatabases } from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
 import { embeddedDatabases } from './wiring/embedded-guards.ts';
 import { createNodeApp } from './wiring/http.ts';
 import { linkToPeers } from './wiring/links.ts';
+import { type Machine, machineOf, portOn } from './wiring/machine.ts';
 import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
 import { createSharing } from './wiring/sharing.ts';
 import { addSwitchCopying } from './wiring/switch-copying.ts';
@@ -122,26 +120,28 @@ export async function openNode(options: OpenOptions): Promise<TercetNode> {
   const settings = resolveOptions(options);
   const parts = new Parts();
   try {
-    return await assemble(settings, parts);
+    return await assemble(settings, machineOf(options), parts);
   } catch (error) {
     await parts.close();
     throw error;
   }
 }
 
-async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNode> {
+async function assemble(settings: NodeSettings, machine: Machine, parts: Parts): Promise<TercetNode> {
   const { dataDirectory, followerWrites, isInMemory, name, topology } = settings;
-  const log = createLog(settings.logLevel, name);
+  const { clock, random } = machine;
+  const log = machine.openLog(settings);
   const onDefect = (error: unknown) => log.error({ err: error }, 'a defect in replication');
-  const ports = { self: name, log, onDefect, clock: systemClock, random: systemRandom, digest: digest128 };
+  const ports = { self: name, log, onDefect, clock, random, digest: digest128 };
 
   // The disk and the network.
   const certificates = parts.add(await Certificates.open(settings.tls, ports));
+  const trust = () => ({ ...certificates.trust(), ...(machine.network && { agent: machine.network.agent }) });
   const tokens = createProviderTokens(settings, ports, certificates.trust);
   if (tokens !== undefined) parts.add(tokens);
-  const store = parts.add(await openStore(settings, log));
-  const identity = await identify(settings, { ...ports, store }, certificates.trust);
-  const network = await openNetwork(settings, identity, certificates.trust, log);
+  const store = parts.add(await machine.openStore(settings, log));
+  const identity = await identify(settings, { ...ports, store }, trust);
+  const network = await openNetwork(settings, identity, trust, ports);
   const { addresses, inbox, transport } = network;
   parts.add(inbox);
   const functions = parts.add(new NodeFunctions());
@@ -179,7 +179,7 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   // The stored databases, and then the logs, which apply their entries to them.
   const guards = await openGuards({ ...base, cluster, region, leaderless, peers: peerNames });
   const { drops, keepsDropped, moving, wholeness } = guards;
-  const gate = new WriteGate(() => systemClock.monotonic());
+  const gate = new WriteGate(() => clock.monotonic());
   await loadDatabases(databases, {
     'single-leader': singleLeader.routeWrites,
     'multi-leader': guardWrites(
@@ -304,15 +304,16 @@ async function assemble(settings: NodeSettings, parts: Parts): Promise<TercetNod
   // The port, and the parts that need it: the streams of peers arrive there, too.
   const { fetch } = parts.add(new InProcessClients(app.server));
   let url = 'http://localhost';
+  const port = portOn(machine, app);
   const start = async () => {
     if (!settings.isListening) return;
-    url = await listen(app, settings);
+    url = await listen(port, settings);
     if (!isInMemory) followPlace(settings, addresses, onDefect);
     // A certificate is for the name by which others know the node, which may differ from the address where it listens.
     ownUrl = settings.tls.cert === undefined ? url : (settings.advertise ?? url);
     if (!isWildcard(settings.listen.host)) addresses.listensAt(url);
   };
-  parts.add({ start, close: app.close });
+  parts.add({ start, close: port.close });
   parts.add(transport);
   parts.add(userDatabases.upkeep);
   parts.add(sharing.deletedAccounts);

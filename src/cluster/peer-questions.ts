@@ -81,9 +81,9 @@ function ask(url: string, headers: Readonly<Record<string, string>>, trust: Trus
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest;
     const request = send(url, {
+      agent: false,
       ...trust(),
       headers: { ...headers, accept: 'application/json' },
-      agent: false,
       lookup,
     });
     const timer = setTimeout(() => request.destroy(), waitMs);

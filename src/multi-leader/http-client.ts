@@ -192,12 +192,12 @@ export class HttpClient {
     const isTls = base.protocol === 'https:';
     const proof = this.#address.prove?.({ method: request.method, target: path });
     const outgoing = (isTls ? httpsRequest : httpRequest)({
+      agent: isTls ? this.#agents.tls : this.#agents.plain,
       ...this.#trust(),
       host: base.hostname.replace(/^\[|\]$/g, ''),
       port: base.port,
       path,
       method: request.method,
-      agent: isTls ? this.#agents.tls : this.#agents.plain,
       headers: { ...this.#address.headers, ...request.headers, ...fixedLength, ...proof },
       signal: request.signal,
       timeout: this.#idleMs,

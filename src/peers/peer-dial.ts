@@ -59,8 +59,8 @@ function offer(
   const target = targetOf(invitation);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
-    ...trust(),
     agent: false,
+    ...trust(),
     lookup,
     headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [proofHeader]: proof },
   });

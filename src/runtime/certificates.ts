@@ -10,6 +10,7 @@
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
 import { OptionsError } from '../config.ts';
 import { markedEncoding } from '../document/text/text-encoding.ts';
@@ -21,11 +22,13 @@ const dayMs = 24 * 60 * 60 * 1_000;
 /** A certificate should be renewed when this time is left, or a quarter of its whole time if that is less. */
 const renewalMsMax = 21 * dayMs;
 
-/** Options for `https.request`. They are empty where the node trusts only the authorities of the system. */
+/** Options for requests to other servers. They are empty where the node uses the authorities and the sockets of the system. */
 export type Trust = () => {
   readonly secureContext?: tls.SecureContext;
   /** The file from which the context was made, for other threads. */
   readonly authorities?: Buffer;
+  /** Makes the connection in place of the caller's own agent. */
+  readonly agent?: Agent;
 };
 
 export const systemTrust: Trust = () => ({});

@@ -1,5 +1,3 @@
-import { randomUUID } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { followAdminMarker } from '../access/admin-marker.ts';
 import type { Addresses } from '../cluster/addresses.ts';
 import {
@@ -16,40 +14,17 @@ import type { NodeFunctions } from '../functions/node-functions.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { digest128 } from '../runtime/digest.ts';
 import type { Log } from '../runtime/log.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
+import type { Clock, Random } from '../runtime/ports.ts';
 import type { WriteRoutes } from '../services/strategy.ts';
-import { type Damage, type LevelStore, openLevelStore } from '../store/level-store.ts';
-import { createMemoryStore } from '../store/memory-store.ts';
-import type { Store } from '../store/store.ts';
-import { version } from '../version.ts';
+import type { NodeStore } from './machine.ts';
 import { separate } from './separating.ts';
-
-type NodeStore = Store & Pick<LevelStore, 'identity'>;
-
-export async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Log): Promise<NodeStore> {
-  // A commit takes a turn of the event loop, so that a loop of writes lets timers run.
-  if (isInMemory)
-    return Object.assign(createMemoryStore({ sync: () => nextTurn() }), { identity: randomUUID() });
-  return openLevelStore(dataDirectory, {
-    createdBy: version,
-    onDamage: (damage) => logDamage(log, damage),
-    report: (what) => log.warn({ data: dataDirectory }, what),
-    // A node that stops waits for its writes, but not for a long list, a backup or a comparison of replicas.
-    interruptsReaders: true,
-  });
-}
-
-function logDamage(log: Log, damage: Damage): void {
-  if (damage.kind === 'mended') {
-    log.warn(damage, 'the disk had changed bytes; the node restored them from their checksums');
-  } else log.error({ what: damage.what }, 'the disk changed data, which is lost on this node');
-}
 
 interface Disk {
   readonly self: string;
   readonly store: NodeStore;
   readonly log: Log;
+  readonly clock: Clock;
+  readonly random: Random;
 }
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */
@@ -67,13 +42,16 @@ export async function identify(settings: NodeSettings, disk: Disk, trust: Trust)
   return identity;
 }
 
-export function createDatabases({ log, self, store }: Disk, functions?: NodeFunctions): Databases {
+export function createDatabases(
+  { clock, log, random, self, store }: Disk,
+  functions?: NodeFunctions,
+): Databases {
   return new Databases({
     store,
     node: self,
     digest: digest128,
-    clock: systemClock,
-    random: systemRandom,
+    clock,
+    random,
     ...(functions && { judge: functions.judge }),
     onBackgroundFailure: (work, cause) => log.error({ err: cause }, `${work} failed`),
   });

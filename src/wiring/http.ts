@@ -65,7 +65,7 @@ export function createNodeApp(
         return certificates.shown;
       },
       isOptional: settings.tls.isOptional,
-      trust: certificates.trust,
+      trust: context.trust,
       onRenewed: (listener) => certificates.onRenewed(listener),
     },
     ...(transport.takesPeers && { acceptPeer: transport.accept }),

@@ -17,8 +17,7 @@ import { createPeerTransport, noPeers, type PeerTransport } from '../peers/peer-
 import { tapHandlers, tapTransport, type Wiretap } from '../peers/wiretap.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
+import type { Clock, Random } from '../runtime/ports.ts';
 
 /** Room for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
 const forwardedHeadBytesMax = 1_000_000;
@@ -39,6 +38,12 @@ export interface Network {
   readonly tooOldPeers: Map<string, string>;
 }
 
+interface Ports {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+}
+
 /** The request by which a node asks another one about the cluster. */
 export const clusterQuestion: ProvenRequest = { method: 'GET', target: '/_cluster' };
 
@@ -47,13 +52,13 @@ export async function openNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
   trust: Trust,
-  log: Log,
+  ports: Ports,
 ): Promise<Network> {
   const { name, secret: peerSecret = openSecret(settings) } = settings;
   const peerHeaders: Network['peerHeaders'] = (request) =>
     peerSecret === undefined
       ? {}
-      : { [peerProofHeader]: provePeer(peerSecret, name, request, systemClock.now()) };
+      : { [peerProofHeader]: provePeer(peerSecret, name, request, ports.clock.now()) };
   const addresses = await openAddresses(settings, identity, { peerHeaders, trust });
   const wiretap = { listener: undefined };
   const means = {
@@ -66,7 +71,7 @@ export async function openNetwork(
     refusals: new Map(),
     tooOldPeers: new Map(),
   };
-  return { ...means, transport: tapTransport(wiretap, createTransport(settings, identity, means, log)) };
+  return { ...means, transport: tapTransport(wiretap, createTransport(settings, identity, means, ports)) };
 }
 
 export function tellOfOpenPeers(peers: readonly Peer[], log: Log): void {
@@ -123,16 +128,16 @@ function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
   { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<Network, 'transport'>,
-  log: Log,
+  { clock, log, random }: Ports,
 ): PeerTransport {
   if (secret === undefined) return noPeers;
-  const { check } = peerProofs(secret, systemClock);
+  const { check } = peerProofs(secret, clock);
   return createPeerTransport({
     self: name,
     cluster,
     peers: addresses.peers(),
-    clock: systemClock,
-    random: systemRandom,
+    clock,
+    random,
     log,
     trust,
     ownUrl: () => addresses.urlOf(name),
@@ -144,7 +149,7 @@ function createTransport(
       );
       addresses.found(peer);
     },
-    prover: { prove: (request) => provePeer(secret, name, request, systemClock.now()), check },
+    prover: { prove: (request) => provePeer(secret, name, request, clock.now()), check },
     onState: (peer, state) => {
       if (state.kind === 'down' && state.isRefused) refusals.set(peer, state.reason.replace(/^\d{3}: /, ''));
       else if (state.kind !== 'connecting') refusals.delete(peer);

@@ -122,12 +122,8 @@ export function createForwarder(trust: Trust = systemTrust): Forwarder {
     forward: (exchange, to, patience) => {
       exchange.endWithClient();
       exchange.trace?.pass('sent', 'forward', to.name);
-      const isTls = to.url.startsWith('https:');
-      const outgoing = open(
-        exchange,
-        to,
-        isTls ? { ...trust(), agent: agents.https } : { agent: agents.http },
-      );
+      const agent = to.url.startsWith('https:') ? agents.https : agents.http;
+      const outgoing = open(exchange, to, { agent, ...trust() });
       const isBounded = typeof patience === 'object' && 'answerMsMax' in patience;
       const isAsked = isBounded || isReadOnce(exchange);
       if (isAsked) outgoing.setHeader('Expect', '100-continue');
