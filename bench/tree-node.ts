@@ -54,7 +54,7 @@ async function serve(port: number, directory: string, kind: string): Promise<voi
     sessionMs: 60_000,
   });
   const app = createApp({
-    ...{ databases, access, functions: noFunctions },
+    ...{ databases, access, functions: noFunctions, clock: systemClock, random: systemRandom },
     replications: {
       replicate: () => Promise.reject(new Error('nothing is replicated here')),
       ...{ jobs: () => [], documents: () => [], activeTasks: () => [] },

@@ -215,7 +215,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
   const departures = new NodeDepartures({ ...ofCopies, copyProgress, gate, leaderless, ownersWanted });
   parts.add(new Filling({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
-  const multiLeader = new MultiLeader({ transport, copied: links.copied, peers: peerNames, copyAll });
+  const multiLeader = new MultiLeader({ ...base, copied: links.copied, peers: peerNames, copyAll });
   const strategies: Strategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
   const roamingClients = new PeersOfClients({ ...base, strategies, peers });
   parts.add(

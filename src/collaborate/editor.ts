@@ -10,6 +10,7 @@ import { limits as nodeLimits } from '../config.ts';
 import { isNestedDeeper } from '../document/json/nesting.ts';
 import type { EditSteps } from '../document/text/edit-steps.ts';
 import { TercetError } from '../errors.ts';
+import type { Clock } from '../runtime/ports.ts';
 import { ThreadEnded } from '../runtime/thread.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
 import type { RightsHolder } from '../services/collaboration.ts';
@@ -75,6 +76,7 @@ interface EditedPage {
 }
 
 export interface EditorContext {
+  readonly clock: Clock;
   readonly page: EditedPage;
   readonly principal: Principal;
   readonly tenant: Tenant;
@@ -129,7 +131,7 @@ export class Editor implements RightsHolder {
     socket.on('tooLarge', () =>
       this.#refuse(tooMuch('liveMessageBytesMax', 'The change is too large for one message.')),
     );
-    const cancelTokenEnd = afterToken(context.principal, () =>
+    const cancelTokenEnd = afterToken(context.clock, context.principal, () =>
       this.#dismiss(closeCodes.stopping, 'The token has ended: connect with a new one.'),
     );
     if (cancelTokenEnd !== undefined) socket.on('close', cancelTokenEnd);
@@ -182,8 +184,10 @@ export class Editor implements RightsHolder {
 
   #dismiss(code: number, reason: string): void {
     this.close(code, reason);
+    if (this.#socket.readyState === this.#socket.CLOSED) return;
     // A client that does not confirm the close would stay on the page for half a minute.
-    setTimeout(() => this.#socket.terminate(), confirmMsMax).unref();
+    const cancel = this.#context.clock.after(confirmMsMax, () => this.#socket.terminate());
+    this.#socket.once('close', cancel);
   }
 
   /** Closes a connection that has not answered since the last call. */

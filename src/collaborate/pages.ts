@@ -94,8 +94,9 @@ export class Pages implements Collaboration {
       });
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
-      const { onDefect } = this.#context;
+      const { clock, onDefect } = this.#context;
       const editor = new Editor(webSocket, {
+        clock,
         page,
         principal: principal(),
         tenant,

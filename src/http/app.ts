@@ -11,6 +11,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors.ts';
 import type { Services } from '../services/services.ts';
+import { ascendingIds } from './exchange/ascending-ids.ts';
 import { createBodyWatch } from './exchange/body.ts';
 import { ClientConnection } from './exchange/client-connection.ts';
 import { ConnectionShares, tooManyConnections } from './exchange/connection-shares.ts';
@@ -51,8 +52,9 @@ export interface App {
 }
 
 export function createApp(services: Services): App {
+  const { clock, random } = services;
   const { limits } = services.http;
-  const bodies = createBodyWatch(limits);
+  const bodies = createBodyWatch(clock, limits);
   const bodyMemory = new BodyMemory(Math.max(limits.bodyMemoryBytesMax, limits.requestBodyBytesMax));
   // Values live on the heap, and a process whose heap is full ends.
   const parsedBytesMax = Math.min(limits.parsedMemoryBytesMax, getHeapStatistics().heap_size_limit / 2);
@@ -60,6 +62,7 @@ export function createApp(services: Services): App {
   const counters = createCounters();
   const tenantOf = (socket: ClientSocket) => shares.tenantOf(socket);
   const answers = new AnswerMemory({
+    clock,
     // The largest document always has room, whatever the limit.
     bytesMax: Math.max(heldShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
     timeMsMax: limits.answerTimeMsMax,
@@ -67,9 +70,9 @@ export function createApp(services: Services): App {
     onRefusal: (limit) => countRefusal(counters, limit),
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
-  const updates = new DatabaseUpdates(services.databases);
+  const updates = new DatabaseUpdates(services.databases, random);
   const forwarder = services.cluster && createForwarder(services.tls?.trust);
-  const connections = new Connections();
+  const connections = new Connections(clock);
   const feeds: Shared['feeds'] = new Map();
   const shares: ConnectionShares = new ConnectionShares({
     connectionsMax: limits.connectionsMax,
@@ -87,6 +90,7 @@ export function createApp(services: Services): App {
     services,
     counters,
     updates,
+    newId: ascendingIds(random),
     grants: new Grants(services),
     bodies,
     bodyMemory,

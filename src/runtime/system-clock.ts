@@ -1,7 +1,7 @@
 import type { Clock } from './ports.ts';
 
 /** Node fires a timer at once when its delay is longer than this. */
-export const timerMsMax = 2 ** 31 - 1;
+const timerMsMax = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
   now: () => Date.now(),

@@ -11,3 +11,20 @@ export function within<Result>(
     void work.then(resolve, reject).finally(cancel);
   });
 }
+
+/** Gives the work a signal that aborts once the time is over, as that of `AbortSignal.timeout` does. No timer stays behind. */
+export async function withTimeout<Result>(
+  clock: Clock,
+  timeoutMs: number,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const time = new AbortController();
+  const cancel = clock.after(timeoutMs, () =>
+    time.abort(new DOMException('The time is over.', 'TimeoutError')),
+  );
+  try {
+    return await work(time.signal);
+  } finally {
+    cancel();
+  }
+}

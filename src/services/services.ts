@@ -6,6 +6,7 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationChoice, SecurityObject } from '../database/model.ts';
 import type { TercetError } from '../errors.ts';
+import type { Clock, Random } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { Collaboration, EditorTokens } from './collaboration.ts';
 import type { DesignFunctions } from './functions.ts';
@@ -497,6 +498,8 @@ export interface RoamingClients {
 }
 
 export interface Services {
+  readonly clock: Clock;
+  readonly random: Random;
   readonly databases: Databases;
   readonly access: Access;
   readonly replications: Replications;

@@ -23,13 +23,14 @@ import { isNamedAfter } from '../per-user/ownership.ts';
 import { UserDatabases, type UserDatabasesContext } from '../per-user/user-databases.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
-import { systemClock } from '../runtime/system-clock.ts';
+import type { Clock } from '../runtime/ports.ts';
 import { trustingFetch } from '../runtime/trusting-fetch.ts';
 import type { Access } from '../services/services.ts';
 import { parseSharedName } from '../sharing/names.ts';
 import type { Sharing } from '../sharing/sharing.ts';
 
 interface AccessContext {
+  readonly clock: Clock;
   readonly cluster: Cluster;
   readonly databases: Databases;
   readonly identity: NodeIdentity;
@@ -61,6 +62,7 @@ export function createProviderTokens(
 export function createNodeAccess(
   { admins, hashIterations, needsOldPassword, secret, sessionMs, signUpByOption }: NodeSettings,
   {
+    clock,
     cluster,
     databases,
     identity,
@@ -83,7 +85,7 @@ export function createNodeAccess(
     tokens,
     secret: peerSecret,
     tooOldPeers,
-    clock: systemClock,
+    clock,
     settings: written,
     beforeCreation: async (name, how) => {
       await userDatabases.upkeep.beforeCreation(name, how);

@@ -8,6 +8,7 @@ import { corsSettings } from '../http/exchange/cors.ts';
 import { writtenCorsSettings } from '../http/exchange/written-cors.ts';
 import type { Certificates } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
+import type { Clock, Random } from '../runtime/ports.ts';
 import { diskRoom } from '../store/disk-room.ts';
 import type { Store } from '../store/store.ts';
 import { packageDirectory, version } from '../version.ts';
@@ -16,6 +17,8 @@ import { type WatchedServices, watch } from './watching.ts';
 
 interface AppContext extends Network {
   readonly certificates: Certificates;
+  readonly clock: Clock;
+  readonly random: Random;
   readonly clusterUuid: string;
   readonly store: Store;
   readonly written: WrittenSettings;
@@ -25,12 +28,17 @@ interface AppContext extends Network {
 export function createNodeApp(
   settings: NodeSettings,
   context: AppContext,
-  parts: Omit<WatchedServices, 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
+  parts: Omit<
+    WatchedServices,
+    'clock' | 'random' | 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'
+  >,
 ): App {
   const { addresses, certificates, clusterUuid, log, refusals, store, transport, written } = context;
   const cors = corsSettings(settings.corsOrigins);
   const services: WatchedServices = {
     ...parts,
+    clock: context.clock,
+    random: context.random,
     node: {
       name: settings.name,
       region: settings.region,

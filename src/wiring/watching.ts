@@ -9,8 +9,6 @@ import { healthReader } from '../overview/health.ts';
 import { Lookout } from '../overview/lookout.ts';
 import { Reports } from '../overview/reports.ts';
 import { sparing } from '../overview/sparing.ts';
-import { systemClock as clock } from '../runtime/system-clock.ts';
-import { systemRandom as random } from '../runtime/system-random.ts';
 import type { ClusterServices, Services } from '../services/services.ts';
 import type { Watching } from '../services/watching.ts';
 import type { Network } from './network.ts';
@@ -21,7 +19,7 @@ export interface WatchedServices extends Services {
 }
 
 export function watch(parts: WatchedServices, { inbox, transport }: Network): Watching {
-  const { cluster, databases, node, region, replications } = parts;
+  const { clock, cluster, databases, node, random, region, replications } = parts;
   const figures = replications.figures && sparing({ clock, databases }, replications.figures);
   const services = { ...parts, replications: { ...replications, ...(figures && { figures }) } };
   const events = new EventLog({ self: node.name, clock, random });

@@ -15,6 +15,7 @@ import { createApp } from '../../src/http/app.ts';
 import { writtenCorsSettings } from '../../src/http/exchange/written-cors.ts';
 import { NodeIndexes } from '../../src/indexes/indexes.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import type { Collaboration } from '../../src/services/collaboration.ts';
@@ -41,6 +42,7 @@ export interface TestAppOptions {
   readonly name?: string;
   readonly peers?: readonly { readonly name: string; readonly url: string }[];
   /** By which peers prove themselves. */
+  readonly clock?: Clock;
   readonly secret?: string;
   readonly cluster?: (databases: Databases) => ClusterServices;
   readonly watching?: (services: Services) => Watching;
@@ -97,6 +99,7 @@ const noReplications: Replications = {
 };
 
 export async function startTestApp(options: TestAppOptions = {}): Promise<TestApp> {
+  const { clock = systemClock } = options;
   const store = createMemoryStore();
   const defects: unknown[] = [];
   const toldOfPages: string[] = [];
@@ -104,13 +107,13 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const functions = new NodeFunctions();
   const databases = await openDatabases({
     judge: functions.judge,
-    ...{ store, digest: digest128, clock: systemClock, random: systemRandom, node: 'n1' },
+    ...{ store, digest: digest128, clock, random: systemRandom, node: 'n1' },
     ...(options.routeWrites && { routeWrites: options.routeWrites }),
     onBackgroundFailure: (_work, cause) => defects.push(cause),
   });
   await databases.create('_users');
   await databases.create('_replicator');
-  const settings = new WrittenSettings({ users: () => databases.get('_users'), clock: systemClock });
+  const settings = new WrittenSettings({ users: () => databases.get('_users'), clock });
   const access = await createAccess({
     settings,
     admins: new Map(Object.entries(options.admins ?? {})),
@@ -118,14 +121,15 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
       const outcome = databases.get('_users').read(id);
       return outcome.kind === 'found' ? outcome.document : undefined;
     },
-    ...{ cookieSecret: Buffer.from('for tests'), secret: options.secret, clock: systemClock },
+    ...{ cookieSecret: Buffer.from('for tests'), secret: options.secret, clock },
     hashIterations: 10,
     sessionMs: 600_000,
   });
   const directory = options.hasIndexes === true ? mkdtempSync(join(tmpdir(), 'tercet-indexes-')) : undefined;
-  const indexes =
-    directory === undefined ? undefined : new NodeIndexes({ directory, databases, clock: systemClock });
+  const indexes = directory === undefined ? undefined : new NodeIndexes({ directory, databases, clock });
   const services: Services = {
+    clock,
+    random: systemRandom,
     ...(indexes && { indexes }),
     functions,
     ...{ databases, access, replications: { ...noReplications, ...options.replications } },

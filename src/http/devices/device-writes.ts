@@ -82,7 +82,8 @@ export async function insertFromDevice(
 ): Promise<EditOutcome[]> {
   const node = stampedAuthor({ node: services.node.name, user, isBringer: true });
   // The ages are those at the start of the request, and its body may have taken long.
-  const stamp = { ms: Math.floor(Date.now() - (performance.now() - startedAtMs)), counter: 0, node };
+  const { clock } = services;
+  const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
   const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
   const ageOf = ({ deleted, id, revision }: ReplicatedRevision) => {
     const ageMs = member(ages, `${revision} ${id}`);

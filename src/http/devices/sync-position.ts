@@ -42,7 +42,7 @@ export function firstPosition(exchange: Exchange, database: Database, selector: 
   const stepMs = Math.ceil((horizonMs ?? 0) / 4);
   return {
     basis: digest128(Buffer.from(JSON.stringify(facts))).slice(0, 12),
-    expiresMs: stepMs && (Math.floor(Date.now() / stepMs) + 4) * stepMs,
+    expiresMs: stepMs && (Math.floor(exchange.services.clock.now() / stepMs) + 4) * stepMs,
     since: '0',
     from: database.currentSequence(),
     trail: { visits: [] },
@@ -60,7 +60,7 @@ export async function resume(
   const told = parsePosition(text);
   const { expiresMs, from, since } = told;
   // A first sync goes on however long it takes, or a short horizon would keep it from ever ending.
-  const isExpired = from === undefined && expiresMs > 0 && expiresMs < Date.now();
+  const isExpired = from === undefined && expiresMs > 0 && expiresMs < services.clock.now();
   const anew = told.basis !== first.basis || isExpired;
   const { strandedMs, visits } = told.trail;
   const own = visits.find(({ feed }) => feed === database.incarnation);
@@ -72,7 +72,7 @@ export async function resume(
   const { kind, trail } = judgeTrail(
     { visits: others, strandedMs },
     await Promise.all(others.map(locate)),
-    Date.now(),
+    services.clock.now(),
   );
   const isBroken =
     kind === 'compares' ||

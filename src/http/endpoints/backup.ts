@@ -68,7 +68,7 @@ export async function backUp(exchange: Exchange): Promise<void> {
       if (readableHere(exchange, database.name) !== database) release();
       else taken.push(take(exchange, database, release, notes));
     }
-    const madeAt = new Date();
+    const madeAt = new Date(services.clock.now());
     const here = new Set(taken.map(({ database }) => database.name));
     const away = names.filter((name) => !here.has(name) && services.databases.has(name));
     const elsewhere = new Set(away);
@@ -107,7 +107,8 @@ export async function confirmBackup(exchange: Exchange): Promise<void> {
   const madeAt = member(await readJsonObject(exchange), 'made_at');
   const atMs = typeof madeAt === 'string' ? Date.parse(madeAt) : Number.NaN;
   // A moment in the future would silence the alert.
-  if (!(atMs <= Date.now())) throw failure('bad_request', '`made_at` must be that of a backup of this node.');
+  if (!(atMs <= exchange.services.clock.now()))
+    throw failure('bad_request', '`made_at` must be that of a backup of this node.');
   count(exchange, atMs);
   sendJson(exchange, 200, { ok: true });
 }

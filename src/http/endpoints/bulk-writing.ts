@@ -9,7 +9,6 @@ import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { insertFromDevice, parseDevice, type SendingDevice } from '../devices/device-writes.ts';
-import { ascendingId } from '../documents/ascending-ids.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import {
   admit,
@@ -157,7 +156,7 @@ function parseRow(exchange: Exchange, { value, madeBody }: Arrived, place: numbe
   if (typeof id === 'string' && id.startsWith('_local/'))
     return { kind: 'local', write: parseLocal(exchange, object, madeBody) };
   const parsed = parseIncoming(exchange, object, madeBody);
-  const named = parsed.id ?? idempotencyKeyOf(exchange, place) ?? ascendingId();
+  const named = parsed.id ?? idempotencyKeyOf(exchange, place) ?? exchange.shared.newId();
   return { kind: 'document', incoming: { id: named, parsed }, value: object };
 }
 

@@ -1,6 +1,7 @@
 /** `/_cluster/overview`, `/_cluster/events` and `/_cluster/traces`. */
 
 import { failure } from '../../errors.ts';
+import { Ticker } from '../../runtime/ticker.ts';
 import type { Watching } from '../../services/watching.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
@@ -37,7 +38,11 @@ export async function streamEvents(exchange: Exchange, { events, look }: Watchin
   let last = feed.since === 'now' ? events.after(undefined).at(-1)?.id : feed.since;
   let wake = () => {};
   const stop = events.onEvent(() => wake());
-  const timer = setInterval(look, lookMs);
+  const ticker = new Ticker(exchange.services.clock, lookMs, () => {
+    look();
+    return 'again';
+  });
+  ticker.start();
   feed.patience.addEventListener('abort', () => wake());
   try {
     feed.open();
@@ -56,7 +61,7 @@ export async function streamEvents(exchange: Exchange, { events, look }: Watchin
     feed.answer.end();
   } finally {
     stop();
-    clearInterval(timer);
+    ticker.close();
     feed.release();
   }
 }

@@ -8,7 +8,6 @@ import type { Revision } from '../../document/graph/revision.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { failure } from '../../errors.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { ascendingId } from '../documents/ascending-ids.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import { foundDocument, requireReader } from '../documents/document-answer.ts';
 import {
@@ -113,7 +112,7 @@ async function create(exchange: Exchange, database: Database, value: JsonObject)
     return;
   }
   const parsed = parseIncoming(exchange, value, await longBody(exchange, value));
-  const id = parsed.id ?? idempotencyKeyOf(exchange) ?? ascendingId();
+  const id = parsed.id ?? idempotencyKeyOf(exchange) ?? exchange.shared.newId();
   await write(exchange, database, await admitWrite(exchange, database, { id, parsed }, value));
 }
 

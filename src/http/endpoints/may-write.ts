@@ -2,7 +2,6 @@
 
 import { onlyReads } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
-import { ascendingId } from '../documents/ascending-ids.ts';
 import { documentEdit, parseIncoming } from '../documents/document-input.ts';
 import { longBody } from '../documents/long-documents.ts';
 import { readJsonObject } from '../exchange/body.ts';
@@ -16,7 +15,7 @@ export async function mayWrite(exchange: Exchange, database: Database): Promise<
   const body = await readJsonObject(exchange);
   requireDeviceUser(exchange, member(body, 'user'));
   const parsed = parseIncoming(exchange, member(body, 'doc'), await longBody(exchange, member(body, 'doc')));
-  const id = parsed.id ?? ascendingId();
+  const id = parsed.id ?? exchange.shared.newId();
   if (isReader(exchange, database))
     return sendJson(exchange, 200, { allowed: false, reason: onlyReads().reason });
   requireDocumentWrite(exchange, database, id);

@@ -10,9 +10,10 @@
  * and gets no first line for a database in which it has read everything.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { failure, TercetError } from '../../errors.ts';
+import { pause } from '../../runtime/pause.ts';
+import { Ticker } from '../../runtime/ticker.ts';
 import { inNextSlice, yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { firstPosition, isAtEnd } from '../devices/sync-position.ts';
@@ -50,13 +51,16 @@ export async function news(exchange: Exchange): Promise<void> {
     wake?.();
   };
   const elsewhere = new Set<string>();
-  let timer: NodeJS.Timeout | undefined;
+  const ticker = new Ticker(services.clock, elsewhereMs, () => {
+    elsewhere.forEach(note);
+    return 'again';
+  });
   // A database may become readable later, as when this node hears late that the client has created or joined it.
   const noteReadable = (name: string): void => {
     readable.add(name);
     if (services.leaderless?.place(name)?.isOwner !== false) return;
     elsewhere.add(name);
-    timer ??= setInterval(() => elsewhere.forEach(note), elsewhereMs);
+    ticker.start();
   };
   readable.forEach(noteReadable);
   const stops = names.map((name) => shared.updates.watch(name, note));
@@ -98,12 +102,12 @@ export async function news(exchange: Exchange): Promise<void> {
       }
       changed.clear();
       await feed.flush();
-      await sleep(gatherMs);
+      await pause(services.clock, gatherMs);
     }
     feed.answer.end();
   } finally {
     for (const stop of stops) stop();
-    clearInterval(timer);
+    ticker.close();
     feed.release();
   }
 }

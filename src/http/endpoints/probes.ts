@@ -61,10 +61,10 @@ function providersOf({ services }: Exchange): object {
 }
 
 /** An expiring certificate does not make a node unready, because it is valid until its end. */
-function certificateOf({ services: { tls } }: Exchange): object {
+function certificateOf({ services: { clock, tls } }: Exchange): object {
   const shown = tls?.shown;
   if (shown === undefined) return {};
-  const now = Date.now();
+  const now = clock.now();
   const ends = now < shown.validUntilMs ? 'ends soon' : 'has expired';
   return {
     certificate: {

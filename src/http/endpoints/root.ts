@@ -1,7 +1,6 @@
 /** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../errors.ts';
-import { ascendingId } from '../documents/ascending-ids.ts';
 import { holdBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson, writeHead } from '../exchange/respond.ts';
@@ -45,7 +44,7 @@ export function up(exchange: Exchange): void {
 export function uuids(exchange: Exchange): void {
   const wanted = count(exchange.query, 'count') ?? 1;
   if (wanted > uuidsMax) throw failure('bad_request', 'count parameter too large');
-  const list = Array.from({ length: wanted }, ascendingId);
+  const list = Array.from({ length: wanted }, exchange.shared.newId);
   const text = `${JSON.stringify({ uuids: list })}\n`;
   // A cache that repeated this answer would give two clients the same ids.
   const uncached = [
@@ -54,7 +53,7 @@ export function uuids(exchange: Exchange): void {
     'Pragma',
     'no-cache',
     'ETag',
-    `"${ascendingId()}"`,
+    `"${exchange.shared.newId()}"`,
   ];
   writeHead(exchange, 200, [
     'Content-Type',

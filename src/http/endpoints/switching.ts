@@ -110,7 +110,7 @@ function shownEnd({ endedAtMs, from, identity, startedAtMs, takenBack, to, tries
   };
 }
 
-export function switchTasks({ databases, node, switches }: Services): readonly ActiveTask[] {
+export function switchTasks({ clock, databases, node, switches }: Services): readonly ActiveTask[] {
   return (switches?.underWay() ?? []).map((database) => {
     const { strategy, switching } = databases.replication(database);
     const { closed, startedAtMs, to, tries } = switching!;
@@ -123,7 +123,7 @@ export function switchTasks({ databases, node, switches }: Services): readonly A
       state: stateOf(closed),
       tries,
       started_on: Math.floor(startedAtMs / 1_000),
-      updated_on: Math.floor(Date.now() / 1_000),
+      updated_on: Math.floor(clock.now() / 1_000),
     };
   });
 }

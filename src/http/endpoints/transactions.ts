@@ -11,7 +11,6 @@ import { failure } from '../../errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { isLogged } from '../../strategies.ts';
-import { ascendingId } from '../documents/ascending-ids.ts';
 import {
   admit,
   documentEdit,
@@ -98,7 +97,7 @@ async function admitAll(
   let bytes = 0;
   for (const [place, value] of values.entries()) {
     const parsed = parseIncoming(exchange, value, await longBody(exchange, value));
-    const id = parsed.id ?? idempotencyKeyOf(exchange, place) ?? ascendingId();
+    const id = parsed.id ?? idempotencyKeyOf(exchange, place) ?? exchange.shared.newId();
     requireOrdinary(id);
     if (admitted.has(id)) throw failure('bad_request', `The transaction writes ${JSON.stringify(id)} twice.`);
     bytes += parsed.body.length;

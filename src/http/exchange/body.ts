@@ -11,6 +11,8 @@ import type { IncomingMessage } from 'node:http';
 import { limits } from '../../config.ts';
 import { failure, type TercetError } from '../../errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { HttpLimits, JsonObject } from '../../services/services.ts';
 import { asObject, parseJson, parseLongJson } from '../input/json-guard.ts';
@@ -280,42 +282,45 @@ async function* onceWhole(exchange: Exchange, bound: Bound): AsyncGenerator<Uint
 }
 
 /** Cuts the connection soon if an unread body goes on arriving. */
-export function lingerThenCut(request: IncomingMessage): void {
-  if (request.complete || request.destroyed) return;
+export function lingerThenCut({ request, services }: Exchange): void {
+  if (request.complete || request.destroyed || request.socket.destroyed) return;
   request.resume();
-  const timer = setTimeout(() => {
-    if (!request.complete) request.socket.destroy();
-  }, lingerMs);
-  timer.unref();
-  request.once('close', () => clearTimeout(timer));
+  const { socket } = request;
+  const cancel = services.clock.after(lingerMs, () => {
+    if (!request.complete) socket.destroy();
+  });
+  // A request that has its answer does not close with its connection.
+  socket.once('close', cancel);
+  request.once('close', () => {
+    socket.off('close', cancel);
+    cancel();
+  });
 }
 
 /**
  * Gives up on senders that are slower than allowed. One timer serves all bodies, because a timer for each request would cost
  * more.
  */
-export function createBodyWatch({ requestTimeMsMax }: HttpLimits): BodyWatch & { close(): void } {
+export function createBodyWatch(
+  clock: Clock,
+  { requestTimeMsMax }: HttpLimits,
+): BodyWatch & { close(): void } {
   const arrivals = new Set<BodyArrival>();
   const broken = new WeakMap<IncomingMessage, TercetError>();
-  let timer: NodeJS.Timeout | undefined;
-  const lookLater = () => {
-    timer ??= setTimeout(look, watchIntervalMs).unref();
-  };
-  const look = () => {
-    timer = undefined;
-    const now = performance.now();
+  const ticker = new Ticker(clock, watchIntervalMs, () => {
+    const now = clock.monotonic();
     for (const arrival of arrivals) {
       const elapsedMs = now - arrival.startedAtMs;
       const expectedBytes = (elapsedMs / 1_000) * paceBytesPerSecondMin;
       if (elapsedMs > requestTimeMsMax && arrival.bytes < expectedBytes)
         arrival.giveUp(failure('request_timeout'));
     }
-    if (arrivals.size > 0) lookLater();
-  };
+    return arrivals.size > 0 ? 'again' : 'done';
+  });
   return {
     watch: (arrival) => {
       arrivals.add(arrival);
-      lookLater();
+      ticker.start();
     },
     forget: (arrival) => arrivals.delete(arrival),
     breakOff: (request, cause) => {
@@ -331,7 +336,7 @@ export function createBodyWatch({ requestTimeMsMax }: HttpLimits): BodyWatch & {
       const cause = broken.get(request);
       if (cause !== undefined) throw cause;
     },
-    close: () => clearTimeout(timer),
+    close: () => ticker.close(),
   };
 }
 
@@ -386,7 +391,7 @@ function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buff
     const share = shared.bodyMemory.share((error) => stop(error), limitedTenant(exchange));
     const arrival = {
       request,
-      startedAtMs: performance.now(),
+      startedAtMs: exchange.services.clock.monotonic(),
       bytes: 0,
       giveUp: (cause: TercetError) => stop(cause),
     };
@@ -482,7 +487,7 @@ async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): Asyn
   };
   const arrival = {
     request,
-    startedAtMs: performance.now(),
+    startedAtMs: exchange.services.clock.monotonic(),
     bytes: 0,
     giveUp: (cause: TercetError) => settle(cause),
   };

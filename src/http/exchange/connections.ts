@@ -18,6 +18,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { Server as SocketServer } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { pause } from '../../runtime/pause.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { within } from '../../runtime/within.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
 import { hasLongBody } from './body.ts';
 import { connectionOf } from './client-connection.ts';
@@ -39,6 +42,7 @@ interface Silence {
 }
 
 export class Connections {
+  readonly #clock: Clock;
   readonly #sockets = new Map<ClientSocket, Silence>();
   #leaving: Leaving | undefined;
   /** Number of connections so far. */
@@ -46,6 +50,10 @@ export class Connections {
   /** When a client was last told that its connection closes. */
   #toldAtMs = 0;
   #isPortClosed = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   get isLeaving(): boolean {
     return this.#leaving !== undefined;
@@ -77,7 +85,7 @@ export class Connections {
   /** Begins to stop. Resolves with the result of `handOver`. */
   leave(handOver: () => Promise<void>, timeMsMax: number): Promise<void> {
     const handedOver = this.#longWritesEnd(timeMsMax).then(handOver);
-    this.#leaving = { atMs: performance.now(), handedOver: handedOver.catch(() => undefined) };
+    this.#leaving = { atMs: this.#clock.monotonic(), handedOver: handedOver.catch(() => undefined) };
     return handedOver;
   }
 
@@ -87,25 +95,26 @@ export class Connections {
    */
   closesAfter(request: IncomingMessage, isTurnedAway: boolean): boolean {
     if (!(isTurnedAway ? this.isLeaving : this.#isPortClosed)) return false;
-    this.#toldAtMs = performance.now();
+    this.#toldAtMs = this.#clock.monotonic();
     return !connectionOf(request).hasSentAhead;
   }
 
   /** Accepts no more connections. Resolves once all clients are gone, or with the number that is left after `timeMsMax`. */
   async finish(server: SocketServer, timeMsMax: number): Promise<number> {
-    const deadline = performance.now() + timeMsMax;
+    const deadline = this.#clock.monotonic() + timeMsMax;
     await this.#allSeen(deadline);
     if (server.listening) server.close();
     this.#isPortClosed = true;
-    const closedAtMs = performance.now();
-    while (this.#sockets.size > 0 && performance.now() < deadline) {
+    const closedAtMs = this.#clock.monotonic();
+    while (this.#sockets.size > 0 && this.#clock.monotonic() < deadline) {
       // A request that came late shows how long clients pause, and others may pause some times as long.
       const pauseMs = Math.min(4 * (this.#toldAtMs - closedAtMs), pauseMsMax);
-      const areClientsDone = performance.now() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
+      const areClientsDone =
+        this.#clock.monotonic() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
       for (const [socket, silence] of this.#sockets) {
         if (this.#silentLooks(socket, silence) >= silentLooksMin && areClientsDone) socket.destroySoon();
       }
-      await new Promise((resolve) => setTimeout(resolve, lookMs));
+      await pause(this.#clock, lookMs);
     }
     return this.#sockets.size;
   }
@@ -120,7 +129,7 @@ export class Connections {
       before = this.#seen;
       await nextTurn();
       await nextTurn();
-    } while (this.#seen > before && performance.now() < deadline);
+    } while (this.#seen > before && this.#clock.monotonic() < deadline);
   }
 
   async #longWritesEnd(timeMsMax: number): Promise<void> {
@@ -129,12 +138,7 @@ export class Connections {
       .filter(({ request }) => hasLongBody(request));
     if (long.length === 0) return;
     const ended = long.map(({ response }) => new Promise((resolve) => response.once('close', resolve)));
-    let timer: NodeJS.Timeout | undefined;
-    const overdue = new Promise((resolve) => {
-      timer = setTimeout(resolve, timeMsMax);
-    });
-    await Promise.race([Promise.all(ended), overdue]);
-    clearTimeout(timer);
+    await within(this.#clock, timeMsMax, Promise.all(ended));
   }
 
   #silentLooks(socket: ClientSocket, silence: Silence): number {

@@ -3,8 +3,8 @@
  * database. It lasts as long as the process, so a sequence of an earlier process starts from the beginning.
  */
 
-import { randomUUID } from 'node:crypto';
 import type { Databases } from '../../database/databases.ts';
+import type { Random } from '../../runtime/ports.ts';
 
 /** Deleted databases stay in the log too, so they need a limit of their own. */
 const deletedMax = 100_000;
@@ -16,7 +16,7 @@ export interface DatabaseUpdate {
 }
 
 export class DatabaseUpdates {
-  readonly #process = randomUUID().replaceAll('-', '').slice(0, 12);
+  readonly #process: string;
   readonly #latest = new Map<string, DatabaseUpdate>();
   /** In the order of their numbers. Updates that later ones have replaced stay until the list is long enough to be tidied. */
   #ordered: DatabaseUpdate[] = [];
@@ -26,7 +26,8 @@ export class DatabaseUpdates {
   readonly #stop: () => void;
   #last = 0;
 
-  constructor(databases: Databases) {
+  constructor(databases: Databases, random: Random) {
+    this.#process = random.hex(6);
     for (const name of databases.names()) this.#record(name, 'created');
     this.#stop = databases.onUpdate(({ name, kind }) => this.#record(name, kind));
   }

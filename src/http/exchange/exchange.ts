@@ -29,6 +29,8 @@ export interface Shared {
   readonly services: Services;
   readonly counters: Counters;
   readonly updates: DatabaseUpdates;
+  /** Makes the id of a document that comes without one. */
+  readonly newId: () => string;
   readonly grants: Grants;
   readonly bodies: BodyWatch;
   readonly bodyMemory: BodyMemory;
@@ -148,7 +150,7 @@ interface RequestTrace {
 
 export class Exchange {
   /** By the monotonic clock. */
-  readonly startedAtMs = performance.now();
+  readonly startedAtMs: number;
   readonly shared: Shared;
   readonly services: Services;
   readonly request: IncomingMessage;
@@ -190,6 +192,7 @@ export class Exchange {
     { expectsContinue, takeOver }: ExchangeWays,
   ) {
     const target = parseTarget(request.url ?? '/');
+    this.startedAtMs = shared.services.clock.monotonic();
     this.shared = shared;
     this.services = shared.services;
     this.contentLimits = shared.services.http.limits;

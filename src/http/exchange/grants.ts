@@ -41,7 +41,7 @@ interface Watched {
   readonly grants: Set<Grant>;
 }
 
-type Context = Pick<Services, 'access' | 'databases' | 'reportDefect' | 'sharing'>;
+type Context = Pick<Services, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
 
 export class Grants {
   readonly #context: Context;
@@ -50,7 +50,8 @@ export class Grants {
   readonly #watched = new Map<string, Watched>();
   readonly #stops: readonly (() => void)[];
   #changed = new Set<string>();
-  #timer: NodeJS.Timeout | undefined;
+  /** Present from a change until its comparison has ended. */
+  #cancelTimer: (() => void) | undefined;
   #changes = 0;
 
   constructor(context: Context) {
@@ -117,7 +118,8 @@ export class Grants {
 
   close(): void {
     for (const stop of this.#stops) stop();
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
+    this.#changed.clear();
     this.#open.clear();
     this.#watched.clear();
   }
@@ -160,16 +162,16 @@ export class Grants {
   }
 
   #compareSoon(): void {
-    this.#timer ??= setTimeout(() => {
+    this.#cancelTimer ??= this.#context.clock.after(gatherMs, () => {
       const changed = this.#changed;
       this.#changed = new Set();
       void runInSlices('database:_users', this.#compareAll(changed))
         .catch((error: unknown) => this.#report(error))
         .finally(() => {
-          this.#timer = undefined;
+          this.#cancelTimer = undefined;
           if (this.#changed.size > 0) this.#compareSoon();
         });
-    }, gatherMs).unref();
+    });
   }
 
   *#compareAll(changed: ReadonlySet<string>): Generator<void, void> {

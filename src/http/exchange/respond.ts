@@ -36,7 +36,10 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   const { answerMark, position } = exchange.terms;
   const told = answerMark?.status?.(status) ?? status;
   countStatus(exchange.shared.counters, told);
-  countDuration(exchange.shared.counters, (performance.now() - exchange.startedAtMs) / 1_000);
+  countDuration(
+    exchange.shared.counters,
+    (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000,
+  );
   const cors = corsHeaders(exchange);
   let all = cors === undefined ? headers : [...headers, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
@@ -47,7 +50,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId))
     all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
-  if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(request));
+  if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(exchange));
   if (exchange.shared.connections.closesAfter(request, told === 503) || exchange.closesConnection)
     all = [...all, 'Connection', 'close'];
   response.writeHead(told, all as string[]);

@@ -12,7 +12,6 @@
 import { afterToken } from '../../access/token-end.ts';
 import { limits } from '../../config.ts';
 import { failure } from '../../errors.ts';
-import { timerMsMax } from '../../runtime/system-clock.ts';
 import { inNextSlice } from '../../runtime/time-slices.ts';
 import { clientGone, type Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
@@ -62,13 +61,12 @@ function feedKind(name: string | undefined): FeedKind {
  * heartbeat.
  */
 function timingOf(query: Query): Timing {
-  const timeout = count(query, 'timeout');
+  const timeoutMs = count(query, 'timeout');
   const text = query.get('heartbeat');
   if (text === undefined || text === 'false') {
     const { changesTimeoutMsDefault } = limits;
-    return { heartbeatMs: undefined, timeoutMs: Math.min(timeout ?? Infinity, changesTimeoutMsDefault) };
+    return { heartbeatMs: undefined, timeoutMs: Math.min(timeoutMs ?? Infinity, changesTimeoutMsDefault) };
   }
-  const timeoutMs = timeout === undefined ? undefined : Math.min(timeout, timerMsMax);
   if (text === 'true') return { heartbeatMs: limits.changesHeartbeatMsDefault, timeoutMs };
   if (!/^-?\d+$/.test(text)) {
     throw failure(
@@ -105,8 +103,8 @@ export class Feed {
   readonly #exchange: Exchange;
   readonly #timing: Timing;
   readonly #stopWatching: () => void;
-  #heartbeat: NodeJS.Timeout | undefined;
-  #timeout: NodeJS.Timeout | undefined;
+  #cancelHeartbeat: (() => void) | undefined;
+  #cancelTimeout: (() => void) | undefined;
   #cancelTokenEnd: (() => void) | undefined;
   #rows = 0;
   #rowsFlushed = 0;
@@ -165,7 +163,7 @@ export class Feed {
     await this.answer.flush();
     if (this.#rows === this.#rowsFlushed) return;
     this.#rowsFlushed = this.#rows;
-    this.#timeout?.refresh();
+    if (this.#cancelTimeout !== undefined) this.#restartTimeout();
   }
 
   end(lastSequence: string, pending: number): void {
@@ -178,9 +176,10 @@ export class Feed {
   /** Stops timers and listeners. Has to be called in every case. */
   release(): void {
     this.#stopWatching();
-    clearTimeout(this.#heartbeat);
-    this.#heartbeat = undefined;
-    clearTimeout(this.#timeout);
+    this.#cancelHeartbeat?.();
+    this.#cancelHeartbeat = undefined;
+    this.#cancelTimeout?.();
+    this.#cancelTimeout = undefined;
     this.#cancelTokenEnd?.();
     this.#exchange.shared.feeds.delete(this.#exchange.response);
   }
@@ -190,27 +189,39 @@ export class Feed {
   }
 
   /** Thousands of feeds with a quick heartbeat would fill the thread. So each waits for a slice, and only then sets its timer. */
-  #beat(): void {
+  #beat(heartbeatMs: number): void {
     inNextSlice(this.#exchange.tenant, () => {
-      if (this.#heartbeat === undefined) return;
+      if (this.#cancelHeartbeat === undefined) return;
       this.answer.heartbeat(this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n');
-      this.#heartbeat.refresh();
+      this.#beatAfter(heartbeatMs);
     });
   }
 
+  #beatAfter(heartbeatMs: number): void {
+    this.#cancelHeartbeat = this.#exchange.services.clock.after(heartbeatMs, () => this.#beat(heartbeatMs));
+  }
+
+  /** Thousands of feeds may reach their end at the same moment. */
+  readonly #endWait = (): void => inNextSlice(this.#exchange.tenant, () => this.#time.abort());
+
+  #restartTimeout(): void {
+    const { timeoutMs } = this.#timing;
+    if (timeoutMs === undefined) return;
+    this.#cancelTimeout?.();
+    this.#cancelTimeout = this.#exchange.services.clock.after(timeoutMs, this.#endWait);
+  }
+
   #startTimers(): void {
-    const { heartbeatMs, timeoutMs } = this.#timing;
-    if (heartbeatMs !== undefined) this.#heartbeat = setTimeout(() => this.#beat(), heartbeatMs);
+    const { heartbeatMs } = this.#timing;
+    if (heartbeatMs !== undefined) this.#beatAfter(heartbeatMs);
     // A normal feed ends by itself. Its heartbeat is a line break between rows, for clients with a strict filter that finds few
     // of them.
     if (this.kind === 'normal') return;
-    const { response, shared } = this.#exchange;
-    // Thousands of feeds may reach their end at the same moment.
-    const endWait = () => inNextSlice(this.#exchange.tenant, () => this.#time.abort());
-    shared.feeds.set(response, endWait);
-    this.#cancelTokenEnd = afterToken(this.#exchange.principal, endWait);
+    const { principal, response, services, shared } = this.#exchange;
+    shared.feeds.set(response, this.#endWait);
+    this.#cancelTokenEnd = afterToken(services.clock, principal, this.#endWait);
     this.#exchange.endWithClient();
     if (shared.connections.isLeaving) this.#time.abort();
-    else if (timeoutMs !== undefined) this.#timeout = setTimeout(endWait, timeoutMs);
+    else this.#restartTimeout();
   }
 }

@@ -38,7 +38,7 @@ export async function find(exchange: Exchange, database: Database): Promise<void
       total_docs_examined: counts.documents,
       total_quorum_docs_examined: counts.quorumDocuments,
       results_returned: results,
-      execution_time_ms: performance.now() - exchange.startedAtMs,
+      execution_time_ms: exchange.services.clock.monotonic() - exchange.startedAtMs,
     };
     answer.text(`,\n"execution_stats":${JSON.stringify(stats)}`);
   }

@@ -9,6 +9,8 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
+import type { Clock } from '../../runtime/ports.ts';
+import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { AnswerTurns } from './answer-turns.ts';
 import type { ClientSocket } from './client-socket.ts';
@@ -21,6 +23,7 @@ type Limit = 'answerMemoryBytesMax' | 'answerTimeMsMax';
 type Holder = ServerResponse | ClientSocket | symbol;
 
 export interface AnswerMemorySettings {
+  readonly clock: Clock;
   readonly bytesMax: number;
   readonly timeMsMax: number;
   readonly tenantOf: (socket: ClientSocket) => Tenant;
@@ -61,7 +64,7 @@ export class AnswerMemory {
   readonly #shareOf = new Map<Holder, Share>();
   /** All holders that have ever waited: each has a listener for its end. */
   readonly #known = new WeakSet<ServerResponse | ClientSocket>();
-  readonly #timer: NodeJS.Timeout;
+  readonly #ticker: Ticker;
   readonly #turns: AnswerTurns;
   #bytes = 0;
   #cut: CutClients | undefined;
@@ -69,12 +72,13 @@ export class AnswerMemory {
   constructor(settings: AnswerMemorySettings) {
     this.#settings = settings;
     this.#turns = new AnswerTurns(settings.tenantOf);
-    this.#timer = setInterval(() => this.#look(), Math.min(watchIntervalMs, settings.timeMsMax));
-    this.#timer.unref();
+    this.#ticker = new Ticker(settings.clock, Math.min(watchIntervalMs, settings.timeMsMax), () =>
+      this.#look(),
+    );
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#ticker.close();
     this.#tell();
   }
 
@@ -146,14 +150,14 @@ export class AnswerMemory {
   }
 
   #holdUntil(moment: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
-    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
+    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: this.#settings.clock.monotonic() });
     return moment;
   }
 
   /** Counts bytes that went out without waiting: the end of an answer, or a heartbeat. */
   watch(response: ServerResponse, bytes = response.writableLength): void {
     if (bytes === 0 || response.destroyed || this.#shareOf.has(response)) return;
-    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: performance.now() });
+    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: this.#settings.clock.monotonic() });
     if (!response.writableEnded) response.once('drain', () => this.#release(response));
   }
 
@@ -184,6 +188,7 @@ export class AnswerMemory {
     share.waiting.set(holder, waiting);
     share.bytes += waiting.bytes;
     this.#bytes += waiting.bytes;
+    this.#ticker.start();
     while (this.#bytes > this.#settings.bytesMax) {
       const largest = [...this.#shares.values()].reduce((most, each) =>
         each.bytes > most.bytes ? each : most,
@@ -204,14 +209,15 @@ export class AnswerMemory {
     if (share.waiting.size === 0) this.#shares.delete(share.tenant);
   }
 
-  #look(): void {
-    const before = performance.now() - this.#settings.timeMsMax;
+  #look(): 'again' | 'done' {
+    const before = this.#settings.clock.monotonic() - this.#settings.timeMsMax;
     for (const { waiting } of this.#shares.values()) {
       for (const [holder, { sinceMs, socket }] of waiting) {
         if (sinceMs < before) this.#cutOff(holder, socket, 'answerTimeMsMax');
       }
     }
     this.#tell();
+    return this.#shares.size > 0 ? 'again' : 'done';
   }
 
   #cutOff(holder: Holder, socket: ClientSocket, limit: Limit): void {

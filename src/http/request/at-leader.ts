@@ -2,9 +2,9 @@
  * Requests that the leader has to answer or to confirm: takes them there, waits for a leader, and explains why there is none.
  */
 
-import { performance } from 'node:perf_hooks';
 import { leaderWaitMs } from '../../config.ts';
 import { failure, TercetError } from '../../errors.ts';
+import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { hasLongBody, heldBytesMax, holdBody, isReadOnce } from '../exchange/body.ts';
 import { type Exchange, forwardedHeader, noTerms, type Settled } from '../exchange/exchange.ts';
@@ -24,11 +24,12 @@ export async function goToLeader(
   cluster: LeaderServices,
   {
     policy = 'as_configured',
-    deadline = performance.now() + leaderWaitMs,
+    deadline = exchange.services.clock.monotonic() + leaderWaitMs,
   }: { readonly policy?: 'as_configured' | 'always'; readonly deadline?: number } = {},
 ): Promise<Settled> {
+  const { clock } = exchange.services;
   while (true) {
-    const place = await cluster.leader(Math.max(0, deadline - performance.now()));
+    const place = await cluster.leader(Math.max(0, deadline - clock.monotonic()));
     if (place.kind === 'here') return noTerms;
     if (place.kind === 'none') throw nobodyLeads(exchange, cluster);
     if (place.kind === 'removed') throw failure('removed_from_cluster', place.advice);
@@ -41,10 +42,10 @@ export async function goToLeader(
     await holdSmallBody(exchange);
     const forwarded = await forwarder.forward(exchange, place, { whileLeading: cluster });
     if (forwarded.kind === 'answered') return 'answered';
-    if (!forwarded.isRepeatable || performance.now() >= deadline) throw forwarded.error;
+    if (!forwarded.isRepeatable || clock.monotonic() >= deadline) throw forwarded.error;
     // A change of leader during the refusal is not reported again, so the present leader is read first.
     const now = await cluster.leader(0);
-    if (now.kind === 'there' && now.name === place.name) await leaderChange(cluster, retryMs);
+    if (now.kind === 'there' && now.name === place.name) await leaderChange(clock, cluster);
   }
 }
 
@@ -90,16 +91,16 @@ export async function holdSmallBody(exchange: Exchange): Promise<boolean> {
   return true;
 }
 
-function leaderChange(cluster: LeaderServices, waitMs: number): Promise<void> {
+function leaderChange(clock: Clock, cluster: LeaderServices): Promise<void> {
   return new Promise((resolve) => {
     const settled = (): void => {
-      clearTimeout(timer);
+      cancel();
       stop();
       resolve();
     };
     // This throws while the node has no part in a group. No timer may be left behind then.
     const stop = cluster.onLeaderChange(settled);
-    const timer = setTimeout(settled, waitMs);
+    const cancel = clock.after(retryMs, settled);
   });
 }
 
@@ -113,19 +114,20 @@ export async function orAtLeader(
   handle: () => Promise<void> | void,
 ): Promise<void> {
   const { terms } = exchange;
-  const deadline = performance.now() + leaderWaitMs;
+  const { clock } = exchange.services;
+  const deadline = clock.monotonic() + leaderWaitMs;
   for (;;) {
     try {
       await handle();
       return;
     } catch (error) {
       const isRefused = error instanceof TercetError && error.code === 'not_leader';
-      if (!isRefused || exchange.response.headersSent || performance.now() >= deadline) throw error;
+      if (!isRefused || exchange.response.headersSent || clock.monotonic() >= deadline) throw error;
     }
     // The leader's answer has its own headers for this.
     exchange.terms = noTerms;
     // This node still leads while its successor stands for election.
-    if ((await cluster.leader(0)).kind === 'here') await leaderChange(cluster, retryMs);
+    if ((await cluster.leader(0)).kind === 'here') await leaderChange(clock, cluster);
     if ((await goToLeader(exchange, cluster, { deadline })) === 'answered') return;
     exchange.terms = { ...terms, writeOptions: { ...terms.writeOptions, onBehalfOf: undefined } };
   }
@@ -158,7 +160,8 @@ async function repeatForFeed<Result>(
   cluster: LeaderServices,
   { attempt, patienceMs }: { readonly attempt: () => Promise<Result>; readonly patienceMs: number },
 ): Promise<Result> {
-  const deadline = performance.now() + patienceMs;
+  const { clock } = exchange.services;
+  const deadline = clock.monotonic() + patienceMs;
   const { response, shared } = exchange;
   // A node that is being stopped hands over soon; the feed then begins and ends.
   shared.feeds.set(response, () => undefined);
@@ -171,9 +174,9 @@ async function repeatForFeed<Result>(
         const mayPass = error instanceof TercetError && error.code === 'service_unavailable';
         if (!mayPass || causeHere(exchange) !== undefined) throw error;
         exchange.mustHaveClient();
-        if (performance.now() >= deadline) throw error;
+        if (clock.monotonic() >= deadline) throw error;
       }
-      await leaderChange(cluster, retryMs);
+      await leaderChange(clock, cluster);
     }
   } finally {
     shared.feeds.delete(response);

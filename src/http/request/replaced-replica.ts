@@ -9,7 +9,6 @@
 
 import { leaderWaitMs } from '../../config.ts';
 import { TercetError } from '../../errors.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
 import { within } from '../../runtime/within.ts';
 import { isReadOnce } from '../exchange/body.ts';
 import { type Exchange, noTerms } from '../exchange/exchange.ts';
@@ -24,7 +23,7 @@ export function unlessReplaced(exchange: Exchange, attempt: () => Outcome, again
     const mayBeReplaced = replica !== undefined && (replica.isRetired || replica.gate.isClosed);
     if (!mayBeReplaced || !mayBeginAnew(exchange, error)) throw error;
     // If the replacement takes long, the client had better ask another node.
-    return within(systemClock, leaderWaitMs, outcomeOf(exchange, replica)).then(() => {
+    return within(services.clock, leaderWaitMs, outcomeOf(exchange, replica)).then(() => {
       if (services.databases.get(segments[0]!) === replica) throw error;
       exchange.mustHaveClient();
       exchange.terms = noTerms;

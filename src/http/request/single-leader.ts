@@ -8,7 +8,6 @@
  * Upkeep of one replica (compaction) needs neither.
  */
 
-import { performance } from 'node:perf_hooks';
 import { formatOnBehalfOf } from '../../access/on-behalf-of.ts';
 import { leaderWaitMs } from '../../config.ts';
 import { lateHeader } from '../../database/writing/late-revision.ts';
@@ -58,7 +57,7 @@ async function settleWrite(exchange: Exchange, cluster: LeaderServices): Promise
   const { connections } = exchange.shared;
   if (connections.isLeaving && !(await holdSmallBody(exchange)))
     await connections.mayWriteLong(exchange.startedAtMs);
-  const deadline = performance.now() + leaderWaitMs;
+  const deadline = exchange.services.clock.monotonic() + leaderWaitMs;
   const place = await cluster.leader(leaderWaitMs);
   const isForwarded =
     place.kind === 'there' && mayForwardEdit(exchange, cluster) && (await holdSmallBody(exchange));

@@ -8,7 +8,9 @@ import type { ReplicatedRevision } from '../../database/model.ts';
 import type { CopySource } from '../../database/repair/mending.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { Clock } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';
+import { withTimeout } from '../../runtime/within.ts';
 import type { Strategy } from '../../services/strategy.ts';
 import type { CopiedDatabases } from '../copied-databases.ts';
 import { ContentFault, classify, type WantedRevisions } from '../endpoint.ts';
@@ -25,6 +27,7 @@ const fetchesAtOnce = 16;
 const copiesMsMax = 60_000;
 
 export interface MultiLeaderContext {
+  readonly clock: Clock;
   readonly copied: Pick<CopiedDatabases, 'identityOf'>;
   readonly transport: Pick<PeerTransport, 'linkState' | 'request'>;
   readonly peers: () => readonly string[];
@@ -42,49 +45,52 @@ export class MultiLeader implements Strategy {
 
   /** Asks all peers, because each may have leaves that no other has. */
   readonly copies: CopySource = async (replica, damaged, stopped) => {
-    const { copied, peers, transport } = this.#context;
+    const { clock, copied, peers, transport } = this.#context;
     const revisions = new Map<string, ReplicatedRevision[]>();
     const silent: string[] = [];
     const database = copied.identityOf(replica.name);
     if (database === undefined) return { revisions, silent, forgotten: new Map() };
     const ids = damaged.map(({ id }) => id);
     for (const peer of peers()) {
-      const signal = AbortSignal.any([stopped, AbortSignal.timeout(copiesMsMax)]);
-      const source = new RemoteSource(transport, peer, signal, copiesMsMax);
-      try {
-        for await (const copy of copiesAt({ source, database }, { replica, ids, signal })) {
-          const others = revisions.get(copy.id) ?? [];
-          if (others.every(({ revision }) => revision !== copy.revision))
-            revisions.set(copy.id, [...others, copy]);
+      await withTimeout(clock, copiesMsMax, async (overdue) => {
+        const signal = AbortSignal.any([stopped, overdue]);
+        const source = new RemoteSource(transport, peer, signal, copiesMsMax);
+        try {
+          for await (const copy of copiesAt({ source, database }, { replica, ids, signal })) {
+            const others = revisions.get(copy.id) ?? [];
+            if (others.every(({ revision }) => revision !== copy.revision))
+              revisions.set(copy.id, [...others, copy]);
+          }
+        } catch (error) {
+          if (isDefect(error, signal)) throw error;
+          silent.push(peer);
         }
-      } catch (error) {
-        if (isDefect(error, signal)) throw error;
-        silent.push(peer);
-      }
+      });
     }
     return { revisions, silent, forgotten: new Map() };
   };
 
   /** Asks one peer after the other, until no revision is missing. */
   async fetchMissing(replica: Database, wanted: WantedRevisions): Promise<void> {
-    const { copied, peers, transport } = this.#context;
+    const { clock, copied, peers, transport } = this.#context;
     const database = copied.identityOf(replica.name);
     if (database === undefined) return;
-    const signal = AbortSignal.timeout(fetchMsMax);
-    const leave = await this.#fetches.enter(1);
-    try {
-      for (const peer of peers().filter((name) => transport.linkState(name).kind === 'up')) {
-        const missing = missingHere(replica, wanted);
-        if (missing.size === 0) return;
-        const source = new RemoteSource(transport, peer, signal, fetchMsMax);
-        // The next peer may have revisions that this one cannot give. Revisions that no peer gives are reported as missing.
-        await joinFrom({ source, database }, { replica, missing, signal }).catch((error: unknown) => {
-          if (isDefect(error, signal)) throw error;
-        });
+    await withTimeout(clock, fetchMsMax, async (signal) => {
+      const leave = await this.#fetches.enter(1);
+      try {
+        for (const peer of peers().filter((name) => transport.linkState(name).kind === 'up')) {
+          const missing = missingHere(replica, wanted);
+          if (missing.size === 0) return;
+          const source = new RemoteSource(transport, peer, signal, fetchMsMax);
+          // The next peer may have revisions that this one cannot give. Revisions that no peer gives are reported as missing.
+          await joinFrom({ source, database }, { replica, missing, signal }).catch((error: unknown) => {
+            if (isDefect(error, signal)) throw error;
+          });
+        }
+      } finally {
+        leave();
       }
-    } finally {
-      leave();
-    }
+    });
   }
 
   async catchUp(): Promise<readonly string[]> {

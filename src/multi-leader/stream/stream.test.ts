@@ -346,6 +346,7 @@ describe.each([
 ])('single documents from a peer of $peer', ({ way }) => {
   const strategy = () =>
     new MultiLeader({
+      clock: systemClock,
       transport: way,
       copied: new CopiedDatabases(here),
       peers: () => ['n1'],
