@@ -9,6 +9,8 @@ import { raftDefaults } from '../log/group/raft/state.ts';
 import type { GroupSettings } from '../log/group/settings.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { closeTestNodes, link, startNode, type TestNode, until } from '../peers/test-peers.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { systemRandom } from '../runtime/system-random.ts';
 import { catalogRange } from '../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
 import { openBareCluster } from '../wiring/bare-cluster.ts';
@@ -113,6 +115,8 @@ export async function startClusterNode(
   const complain = (fields: object, message: string) =>
     complaints.push(`${message} ${String(Object.values(fields))}`);
   const { close, cluster } = await openBareCluster({
+    clock: systemClock,
+    random: systemRandom,
     inbox,
     store,
     databases,

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { TestClock } from '../runtime/test-clock.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { Operation } from './store.ts';
 
@@ -113,11 +114,18 @@ test('a patient commit begins no write, and keeps its place in the next one', as
 
 test('a patient commit that nobody joins is written when its time is over, and before it is idle', async () => {
   const groups: number[] = [];
+  const clock = new TestClock();
   const group = new GroupCommit({
+    clock,
     groupBytesMax: 1_000,
     write: async (operations) => void groups.push(operations.length),
   });
-  await group.commit([put(1)], { patienceMs: 1 });
+  const first = group.commit([put(1)], { patienceMs: 600_000 });
+  clock.jump(599_999);
+  await turn();
+  expect(groups).toEqual([]);
+  clock.jump(1);
+  await first;
   expect(groups).toEqual([1]);
   const last = group.commit([put(2)], { patienceMs: 600_000 });
   await group.idle();

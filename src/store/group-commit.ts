@@ -12,6 +12,8 @@
  * Left out: the meaning of a failure. `write` decides that and rejects; later groups are still handed to it.
  */
 
+import type { Clock } from '../runtime/ports.ts';
+import { systemClock } from '../runtime/system-clock.ts';
 import { lengthOf } from './long-values.ts';
 import type { CommitOptions, Operation } from './store.ts';
 
@@ -25,6 +27,8 @@ interface Waiting {
 }
 
 export interface GroupCommitOptions {
+  /** Measures the patience of commits. Default: the clock of the system. */
+  readonly clock?: Clock | undefined;
   /** A group of this many bytes of keys and values is closed, and the next one begins. */
   readonly groupBytesMax: number;
   /** Makes one group durable and visible, or rejects with the error for every caller of the group. */
@@ -33,18 +37,20 @@ export interface GroupCommitOptions {
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
+  readonly #clock: Clock;
   #waiting: Waiting[] = [];
   #running: Promise<void> | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(options: GroupCommitOptions) {
     this.#options = options;
+    this.#clock = options.clock ?? systemClock;
   }
 
   /** Settles with the outcome of the group that carries these operations. They must not be changed until then. */
   commit(operations: readonly Operation[], { patienceMs = 0 }: CommitOptions = {}): Promise<void> {
     const bytes = bytesOf(operations);
-    const deadline = patienceMs > 0 ? performance.now() + patienceMs : Number.NEGATIVE_INFINITY;
+    const deadline = patienceMs > 0 ? this.#clock.monotonic() + patienceMs : Number.NEGATIVE_INFINITY;
     const outcome = new Promise<void>((resolve, reject) => {
       this.#waiting.push({ deadline, operations, bytes, resolve, reject });
     });
@@ -66,10 +72,11 @@ export class GroupCommit {
 
   /** Writes now if a commit has no patience left, otherwise when the first one's time is over. */
   #begin(): void {
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     if (this.#running !== undefined || this.#waiting.length === 0) return;
-    const waitMs = Math.min(...this.#waiting.map(({ deadline }) => deadline)) - performance.now();
-    if (waitMs > 0) this.#timer = setTimeout(() => this.hurry(), waitMs);
+    const waitMs = Math.min(...this.#waiting.map(({ deadline }) => deadline)) - this.#clock.monotonic();
+    if (waitMs > 0) this.#cancelTimer = this.#clock.after(waitMs, () => this.hurry());
     else this.#running = this.#run();
   }
 
@@ -77,7 +84,7 @@ export class GroupCommit {
     // This lets all calls of this turn of the event loop into the first group.
     await Promise.resolve();
     do await this.#writeGroup(this.#takeGroup());
-    while (this.#waiting.some(({ deadline }) => deadline <= performance.now()));
+    while (this.#waiting.some(({ deadline }) => deadline <= this.#clock.monotonic()));
     this.#running = undefined;
     this.#begin();
   }

@@ -12,6 +12,7 @@
  */
 
 import { assert, TercetError } from '../errors.ts';
+import type { Clock } from '../runtime/ports.ts';
 import { changedOnDisk } from './changed-on-disk.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { GroupCommit } from './group-commit.ts';
@@ -30,6 +31,8 @@ import type {
 } from './store.ts';
 
 export interface MemoryStoreOptions {
+  /** Measures the patience of commits. Default: the clock of the system. */
+  readonly clock?: Clock;
   /** Called once for each group of commits, like an fsync. Without it, commits are durable at once. */
   readonly sync?: () => Promise<void>;
 }
@@ -69,7 +72,11 @@ class MemoryStoreOn implements MemoryStore {
     this.#entries = entries;
     this.#options = options;
     this.#sync = options.sync ?? (async () => {});
-    this.#group = new GroupCommit({ groupBytesMax, write: (operations) => this.#write(operations) });
+    this.#group = new GroupCommit({
+      clock: options.clock,
+      groupBytesMax,
+      write: (operations) => this.#write(operations),
+    });
   }
 
   get(key: Uint8Array): Uint8Array | undefined {

@@ -6,15 +6,11 @@ import { openCluster } from '../cluster/open-cluster.ts';
 import { NodeGroups } from '../log/group/node-groups.ts';
 import { ReplicatedLog } from '../log/replicated-log.ts';
 import { Parts } from '../runtime/parts.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
 import { SingleLeader } from '../single-leader/single-leader.ts';
 
 type BareOptions = Omit<OpenClusterOptions, keyof typeof fixed | 'groups' | 'openRecovery'>;
 
 const fixed = {
-  clock: systemClock,
-  random: systemRandom,
   followerWrites: 'forward',
   leaderChoice: 'elected',
   readLease: false,

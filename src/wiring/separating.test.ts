@@ -9,6 +9,8 @@ import { testDatabases } from '../database/test-database.ts';
 import { readGroup, writeRecord } from '../log/group/founding.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { diskOf } from '../log/group/node-id.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { systemRandom } from '../runtime/system-random.ts';
 import { separate } from './separating.ts';
 
 afterEach(closeClusterNodes);
@@ -26,6 +28,8 @@ test('a node that was taken in anew, as its disk had lost something, leads the c
     { founders, isJoining: false, disk: diskOf(founders[0]!) },
   );
   await separate({
+    clock: systemClock,
+    random: systemRandom,
     store,
     diskUuid: copy.uuid,
     self: 'n1',

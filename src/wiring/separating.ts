@@ -12,6 +12,7 @@ import { nodeIdOf } from '../log/group/node-id.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { noPeers } from '../peers/peer-transport.ts';
 import type { Log } from '../runtime/log.ts';
+import type { Clock, Random } from '../runtime/ports.ts';
 import type { Store } from '../store/store.ts';
 import { requireWriter } from './access.ts';
 import { openBareCluster } from './bare-cluster.ts';
@@ -19,6 +20,8 @@ import { openBareCluster } from './bare-cluster.ts';
 const leaderMsMax = 10_000;
 
 export interface SeparatingContext {
+  readonly clock: Clock;
+  readonly random: Random;
   readonly store: Store;
   readonly diskUuid: string;
   readonly self: string;

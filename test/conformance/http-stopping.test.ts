@@ -3,7 +3,8 @@
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { TestClock } from '../../src/runtime/test-clock.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
 let leaving: FakeNode;
@@ -84,21 +85,22 @@ it('answers requests on kept connections, and closes these with a refusal or onc
 });
 
 it('keeps silent connections for as long as other clients still send', async () => {
+  const clock = new TestClock();
+  await leaving.app.close();
+  leaving = await startFakeNode('n1', { clock });
   const clients = Array.from({ length: 12 }, client);
   for (const ask of clients) await ask('GET', '/');
-  vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
-  try {
-    const left = leaving.app.leave(handOver);
-    while (leaving.app.isListening()) await nextTurn();
-    for (const ask of clients) {
-      await vi.advanceTimersByTimeAsync(100);
-      expect((await ask('GET', '/')).slice(0, 2)).toEqual([200, 'close']);
+  const left = leaving.app.leave(handOver);
+  while (leaving.app.isListening()) await nextTurn();
+  for (const ask of clients) {
+    for (let looks = 0; looks < 2; looks++) {
+      clock.jump(50);
+      await nextTurn();
     }
-    await vi.advanceTimersByTimeAsync(10_000);
-    await left;
-  } finally {
-    vi.useRealTimers();
+    expect((await ask('GET', '/')).slice(0, 2)).toEqual([200, 'close']);
   }
+  clock.jump(10_000);
+  await left;
 });
 
 it('parts with clients that are silent', async () => {

@@ -30,7 +30,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   'traces/core': [],
   'cluster/switching/core': ['replication'],
   runtime: ['document'],
-  store: [],
+  store: ['runtime'],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store'],
   services: [
     'replication',
