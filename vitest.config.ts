@@ -28,6 +28,7 @@ export default defineConfig(({ mode }) => {
         'test/native-modules.ts',
         'test/compiled-threads.ts',
         'test/seeded-cases.ts',
+        'test/processor-time.ts',
         ...setupFiles,
       ],
       server: { deps: { external: [nativeModules] } },

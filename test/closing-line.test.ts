@@ -24,6 +24,7 @@ function moduleOf(
     state: () => (errors.length > 0 ? 'failed' : 'passed'),
     errors: () => errors,
     diagnostic: () => ({ duration }),
+    meta: () => ({ processorMs: duration * 2 }),
   } as unknown as TestModule;
 }
 
@@ -57,6 +58,8 @@ test('the last lines name and count what failed, modules that did not load among
 test('a failure shows the values that its message has cut', () => {
   const error = Object.assign(new Error("expected 'a…' to be 'a…'"), { actual: 'ab', expected: 'ac' });
   expect(report([moduleOf([{ state: 'failed', errors: [error] }])])[0]).toContain('(got ab, wanted ac)');
+  const unhandled = { ...error, message: error.message, expected: { code: 7 } };
+  expect(report([], undefined, [unhandled])[0]).toContain('(got ab, wanted { code: 7 })');
 });
 
 test('the file whose worker died is named', () => {
@@ -97,11 +100,11 @@ test('a run of a whole tier names the commands for the other tests', () => {
   expect(report(ofRest, { files: [daily, rest], isLong: true })).toEqual(['0 passed, 0 failed']);
 });
 
-test('a run of many files names the ten slowest', () => {
+test('a run names its ten slowest files, with their wall time and their processor time', () => {
   const modules = Array.from({ length: 12 }, (_, at) =>
     moduleOf([], { path: `f${at}`, duration: at * 1_000 }),
   );
   const lines = report(modules);
-  expect(lines.slice(0, 3)).toEqual(['The slowest files:', '   11 s  f11', '   10 s  f10']);
-  expect(lines.slice(10)).toEqual(['    2 s  f2', '0 passed, 0 failed']);
+  expect(lines.slice(1, 3)).toEqual(['   11 s   22 s  f11', '   10 s   20 s  f10']);
+  expect(lines.slice(10)).toEqual(['    2 s    4 s  f2', '   66 s  132 s  all files', '0 passed, 0 failed']);
 });

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import type { TestError } from 'vitest';
 import type { Reporter, TestModule } from 'vitest/node';
 import { hasLongVariant, tierOf } from './tiers.ts';
@@ -5,6 +6,7 @@ import { hasLongVariant, tierOf } from './tiers.ts';
 /** When more tests than this are skipped without a reason, a filter on the command line left them out. */
 const namedMax = 40;
 const slowestCount = 10;
+const slowMsMin = 1_000;
 const messageLengthMax = 400;
 
 export interface Suite {
@@ -53,7 +55,9 @@ function outsideOfTests(modules: readonly TestModule[]): string {
 }
 
 function failure(where: string, [error]: readonly TestError[]): string {
-  const short = (text = '') => text.replace(/\s+/g, ' ').slice(0, messageLengthMax);
+  // Vitest does not turn `expected` into a text for an error outside of any test.
+  const short = (text: unknown = '') =>
+    (typeof text === 'string' ? text : inspect(text)).replace(/\s+/g, ' ').slice(0, messageLengthMax);
   // A message shows only the beginnings of long values, which are often the same.
   const isCut = error?.message.includes('…') && error.actual !== undefined;
   const values = isCut ? ` (got ${short(error?.actual)}, wanted ${short(error?.expected)})` : '';
@@ -61,13 +65,19 @@ function failure(where: string, [error]: readonly TestError[]): string {
 }
 
 function slowest(modules: readonly TestModule[]): readonly string[] {
-  if (modules.length <= slowestCount) return [];
+  const wallMs = (module: TestModule) => module.diagnostic().duration;
+  const processorMs = (module: TestModule) => module.meta().processorMs ?? 0;
+  const line = (some: readonly TestModule[], name: string) => {
+    const sums = [wallMs, processorMs].map((msOf) => some.reduce((ms, module) => ms + msOf(module), 0));
+    return `${sums.map((ms) => `${(ms / 1_000).toFixed(0).padStart(5)} s`).join('')}  ${name}`;
+  };
   const lines = modules
-    .map((module) => ({ path: module.relativeModuleId, ms: module.diagnostic().duration }))
-    .sort((one, other) => other.ms - one.ms)
+    .filter((module) => wallMs(module) >= slowMsMin)
+    .sort((one, other) => wallMs(other) - wallMs(one))
     .slice(0, slowestCount)
-    .map(({ path, ms }) => `${(ms / 1_000).toFixed(0).padStart(5)} s  ${path}`);
-  return ['The slowest files:', ...lines];
+    .map((module) => line([module], module.relativeModuleId));
+  if (lines.length === 0) return [];
+  return ['The slowest files, with wall time and processor time:', ...lines, line(modules, 'all files')];
 }
 
 /** The tests of one file that give the same reason share a line. */
