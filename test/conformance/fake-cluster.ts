@@ -7,6 +7,7 @@ import type { AckSettings } from '../../src/database/model.ts';
 import type { AckWish, WriteOptions, WriteReceipt } from '../../src/database/writing/writes.ts';
 import { failure, type TercetError } from '../../src/errors.ts';
 import { replicationOf } from '../../src/log/catalog/replication-choice.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
 import type {
   ClusterServices,
   ClusterStatus,
@@ -49,17 +50,27 @@ export interface FakeGroup {
 export interface FakeNode {
   readonly app: TestApp;
   readonly group: FakeGroup;
+  /** Makes a request that waits in vain for a leader. The node's clock jumps, so the wait takes no real time. */
+  outwait<Result>(request: () => Promise<Result>): Promise<Result>;
 }
 
 export async function startFakeNode(name: string, options: TestAppOptions = {}): Promise<FakeNode> {
   const listeners = new Set<() => void>();
   const group = fakeGroup(listeners);
+  const time = { isSkipping: false, skippedMs: 0 };
   const app = await startTestApp({
     ...{ name, secret, routeWrites: routeWrites(group) },
-    cluster: (databases) => fakeCluster({ name, group, databases, listeners }),
+    clock: { ...systemClock, monotonic: () => systemClock.monotonic() + time.skippedMs },
+    cluster: (databases) => fakeCluster({ name, group, databases, listeners, time }),
     ...options,
   });
-  return { app, group };
+  const outwait: FakeNode['outwait'] = (request) => {
+    time.isSkipping = true;
+    return request().finally(() => {
+      time.isSkipping = false;
+    });
+  };
+  return { app, group, outwait };
 }
 
 function fakeGroup(listeners: ReadonlySet<() => void>): FakeGroup {
@@ -124,9 +135,10 @@ interface Fake {
   readonly group: FakeGroup;
   readonly databases: Databases;
   readonly listeners: Set<() => void>;
+  readonly time: { readonly isSkipping: boolean; skippedMs: number };
 }
 
-function fakeCluster({ name, group, databases, listeners }: Fake): ClusterServices {
+function fakeCluster({ name, group, databases, listeners, time }: Fake): ClusterServices {
   const onLeaderChange = (listener: () => void) => {
     listeners.add(listener);
     return () => void listeners.delete(listener);
@@ -156,7 +168,12 @@ function fakeCluster({ name, group, databases, listeners }: Fake): ClusterServic
       planRemoval: () => Promise.reject(failure('not_implemented')),
       remove: async (removed) => void group.nodeChanges.push(`remove ${removed}`),
     },
-    leader: (waitMs) => waitForLeader(group, onLeaderChange, waitMs),
+    leader: async (waitMs) => {
+      if (!time.isSkipping) return waitForLeader(group, onLeaderChange, waitMs);
+      // A request that knows a leader keeps the time for a few attempts.
+      time.skippedMs += group.place.kind === 'none' ? waitMs : Math.min(waitMs, 2_000);
+      return group.place;
+    },
     onLeaderChange,
     readBarrier: async () => {
       group.barriers.count += 1;

@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { leaderWaitMs } from '../../src/config.ts';
+import type { LeaderPlace } from '../../src/services/services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -164,7 +165,7 @@ it('a leader that nobody can reach has not heard of the write', async () => {
   const { port } = gone.address() as { port: number };
   await new Promise((resolve) => gone.close(resolve));
   follower.group.place = { kind: 'there', name: 'n1', url: `http://127.0.0.1:${port}` };
-  expect(await put()).toEqual([503, 'no_leader', 'did_not_happen']);
+  expect(await follower.outwait(put)).toEqual([503, 'no_leader', 'did_not_happen']);
 });
 
 it('a write goes to the next leader when the last one cannot be reached', async () => {
@@ -200,6 +201,14 @@ it('half an answer is not passed off as a whole one', async () => {
   await expect(follower.app.request('PUT', '/ledger/doc', { a: 1 })).rejects.toThrow();
 });
 
+/** Changes who leads, and then passes more time than a former leader has for its answer. */
+function leadAndPassTime(...places: readonly LeaderPlace[]): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  for (const place of places) follower.group.lead(place);
+  vi.advanceTimersByTime(1_200);
+  vi.useRealTimers();
+}
+
 it('a leader that falls silent is waited for until another one leads', async () => {
   let isAsked = false;
   play = (_socket, text) => {
@@ -207,7 +216,7 @@ it('a leader that falls silent is waited for until another one leads', async () 
   };
   const writing = put();
   await expect.poll(() => isAsked).toBe(true);
-  follower.group.lead({ kind: 'there', name: 'n3', url: await closedUrl() });
+  leadAndPassTime({ kind: 'there', name: 'n3', url: await closedUrl() });
   expect(await writing).toEqual([503, 'write_outcome_unknown', 'unknown']);
 });
 
@@ -218,9 +227,7 @@ it('a leader that is doubted for a moment goes on', async () => {
   };
   const writing = put();
   await expect.poll(() => isWhole(received)).toBe(true);
-  follower.group.lead({ kind: 'none' });
-  follower.group.lead({ kind: 'there', name: 'n1', url });
-  await new Promise((resolve) => setTimeout(resolve, 1_200));
+  leadAndPassTime({ kind: 'none' }, { kind: 'there', name: 'n1', url });
   answerLater();
   expect((await writing)[0]).toBe(201);
 });

@@ -119,7 +119,7 @@ describe('a single-leader database', () => {
 
   it('is not created while nobody leads, and says so', async () => {
     follower.group.place = { kind: 'none' };
-    const { status, json, headers } = await follower.app.request('PUT', '/nobody');
+    const { status, json, headers } = await follower.outwait(() => follower.app.request('PUT', '/nobody'));
     expect([status, json.error, headers.get('tercet-write')]).toEqual([503, 'no_leader', 'did_not_happen']);
     expect([leader, follower].map(({ app }) => app.databases.has('nobody'))).toEqual([false, false]);
   });
@@ -129,7 +129,7 @@ it('a node that has no part in the group because its disk is full says that, not
   const storeHealth = () => ({ kind: 'read_only', cause: 'disk_full', detail: '' }) as const;
   const node = await startFakeNode('n1', { storeHealth });
   node.group.place = { kind: 'none' };
-  const { status, json, headers } = await node.app.request('PUT', '/nobody');
+  const { status, json, headers } = await node.outwait(() => node.app.request('PUT', '/nobody'));
   expect([status, json.error, headers.get('tercet-write')]).toEqual([
     ...[507, 'insufficient_storage', 'did_not_happen'],
   ]);

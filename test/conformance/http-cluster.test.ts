@@ -202,7 +202,11 @@ describe('who asks', () => {
 describe('a write that finds no leader', () => {
   it('waits for one, and then says that it did not happen', async () => {
     follower.group.place = { kind: 'none' };
-    const { status, json: refused, headers } = await follower.app.request('PUT', '/ledger/none', {}, root);
+    const {
+      status,
+      json: refused,
+      headers,
+    } = await follower.outwait(() => follower.app.request('PUT', '/ledger/none', {}, root));
     expect([status, refused.error, headers.get('tercet-write')]).toEqual([
       503,
       'no_leader',
@@ -238,7 +242,11 @@ describe('a write that finds no leader', () => {
 
   it('goes no further than one hop', async () => {
     leader.group.place = { kind: 'there', name: 'n2', url: follower.app.url };
-    const { status, json: refused, headers } = await follower.app.request('PUT', '/ledger/loop', {}, root);
+    const {
+      status,
+      json: refused,
+      headers,
+    } = await follower.outwait(() => follower.app.request('PUT', '/ledger/loop', {}, root));
     expect([status, refused.error, headers.get('tercet-write')]).toEqual([
       503,
       'not_leader',
@@ -298,7 +306,8 @@ describe('databases without a leader', () => {
   it('are compacted where they are asked to, with or without a leader', async () => {
     follower.group.place = { kind: 'none' };
     for (const path of ['/notes/_compact', '/ledger/_compact']) {
-      expect((await follower.app.request('POST', path, {}, root)).status).toBe(202);
+      const { status } = await follower.outwait(() => follower.app.request('POST', path, {}, root));
+      expect(status).toBe(202);
     }
   });
 });
