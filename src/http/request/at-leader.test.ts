@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { failure } from '../../errors.ts';
+import { TestClock } from '../../runtime/test-clock.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { goToLeader } from './at-leader.ts';
@@ -15,12 +15,14 @@ test('a node that leaves its group while a request waits for the next leader ref
     },
   } as unknown as LeaderServices;
   const forward = async () => ({ kind: 'failed', isRepeatable: true, error: failure('not_leader') });
+  const clock = new TestClock();
   const exchange = {
+    services: { clock },
     header: () => undefined,
     heldBody: new Uint8Array(0),
     shared: { bodies: { mustBeWhole: () => undefined }, forwarder: { forward } },
   } as unknown as Exchange;
   await expect(goToLeader(exchange, group)).rejects.toBe(left);
-  // A timer that outlives the request would end the process here.
-  await pause(150);
+  // A timer that outlives the request would throw here, and in a node it would end the process.
+  expect(() => clock.pass(150)).not.toThrow();
 });

@@ -42,10 +42,18 @@ function startPatient(name: string, more: Partial<MemberStart> = {}): Promise<Te
   return startMember({ name, peers, ...more, settings: { ...patient, ...more.settings } });
 }
 
-async function startWithWitness() {
-  const voters = await Promise.all(['n1', 'n2'].map((name) => startPatient(name)));
+async function startVoters(more: Partial<MemberStart> = {}) {
+  const voters = await Promise.all(['n1', 'n2'].map((name) => startPatient(name, more)));
+  // A member drops a request for its vote until it has founded the group.
+  for (const { group } of voters) await until(() => expect(group.status().founded).toBe(true));
+  await voters[0]!.group.promote();
   const leader = await leaderOf(voters);
   const [follower] = followersOf(voters, leader) as [TestMember];
+  return { leader, follower };
+}
+
+async function startWithWitness() {
+  const { leader, follower } = await startVoters();
   const witness = await startPatient('w');
   await addWitness(leader, witness);
   return { leader, follower, witness };
@@ -85,22 +93,17 @@ it('elects the voter that is left, once that one has what the leader and the wit
 });
 
 it('begins where the log does that it is too late for, without fetching any state', async () => {
-  const names = ['n1', 'n2'];
-  const voters = await Promise.all(
-    names.map((name) => startPatient(name, { settings: { logEntriesKept: 3 } })),
-  );
-  const leader = await leaderOf(voters);
-  const [follower] = followersOf(voters, leader) as [TestMember];
+  const { leader, follower } = await startVoters({ settings: { logEntriesKept: 3 } });
   const texts = Array.from({ length: 20 }, (_, at) => `${at}`);
   for (const text of texts) await writeSoon(leader, text);
-  await untilApplied(voters, texts);
+  await untilApplied([leader, follower], texts);
   await until(() => expect(leader.group.statePoint(5)).toBeUndefined());
   const disk = createDisk();
   const witness = await startPatient('w', { disk });
   await addWitness(leader, witness);
   follower.setCut(true);
   await writeSoon(leader, 'more');
-  const again = await restart(witness, { peers: names });
+  const again = await restart(witness, { peers: ['n1', 'n2'] });
   await writeSoon(leader, 'and more');
   await untilWitnessHas(again, leader);
   expect(disk.texts()).toEqual([]);
