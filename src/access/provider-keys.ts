@@ -8,6 +8,7 @@
  */
 
 import { failure, type TercetError } from '../errors.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ProviderState } from '../services/services.ts';
@@ -26,7 +27,7 @@ export interface ProviderKeysContext {
   readonly log: Log;
 }
 
-export class ProviderKeys {
+export class ProviderKeys extends BackgroundTask {
   readonly #provider: Pick<Provider, 'keys' | 'label'>;
   readonly #context: ProviderKeysContext;
   /** The last set that came, with the monotonic time of its arrival, and the provider's time then. */
@@ -35,25 +36,22 @@ export class ProviderKeys {
   #trouble: string | undefined;
   /** The last fetch of rule 2. */
   #search: { readonly keyId: unknown; readonly atMs: number } | undefined;
-  #fetching: Promise<void> | undefined;
-  /** Ends the present fetch, or the wait for the next one. */
-  #cancel = () => {};
-  #isClosed = false;
 
   constructor(provider: Pick<Provider, 'keys' | 'label'>, context: ProviderKeysContext) {
+    super({
+      clock: context.clock,
+      run: () => this.#renew(),
+      onFailure: (error) => this.#noteTrouble(error as Error),
+      pace: { afterMs: renewalMs },
+      backoff: { firstMs: afterFailureMs },
+    });
     this.#provider = provider;
     this.#context = context;
   }
 
   /** The node does not wait for the provider: it serves passwords meanwhile. */
-  start(): void {
-    this.#renew();
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel();
-    await this.#fetching;
+  override start(): void {
+    if (!('find' in this.#provider.keys)) this.wake();
   }
 
   /** The same object for as long as the keys stay the same. Undefined without a set, and when the last one is too old. */
@@ -83,14 +81,14 @@ export class ProviderKeys {
     };
     const known = await look();
     if (known !== undefined || 'find' in this.#provider.keys) return known;
-    await this.#fetching;
+    await this.idle();
     const arrived = await look();
     if (arrived !== undefined) return arrived;
     if (this.#pauseLeftMs() <= 0) {
       this.#search = { keyId, atMs: this.#context.clock.monotonic() };
-      this.#renew();
+      this.wake();
     }
-    await this.#fetching;
+    await this.idle();
     const found = await look();
     const isForeign =
       this.#trouble === undefined && this.current !== undefined && this.#search?.keyId === keyId;
@@ -116,35 +114,33 @@ export class ProviderKeys {
     return this.#context.clock.monotonic() - (this.#last?.atMs ?? -Infinity);
   }
 
-  #renew(): void {
+  async #renew(): Promise<void> {
     const { keys, label } = this.#provider;
-    if ('find' in keys || this.#isClosed || this.#fetching !== undefined) return;
+    if ('find' in keys) return;
     const { clock, fetch, log } = this.#context;
-    const attempt = new AbortController();
-    this.#cancel();
-    this.#cancel = () => attempt.abort();
-    const stopTimer = clock.after(fetchMsMax, () => attempt.abort());
-    this.#fetching = downloadKeySet(keys, { fetch, signal: attempt.signal })
-      .then(
-        ({ dateMs, set }) => {
-          const before = this.#last?.set;
-          this.#last = { set: before?.text === set.text ? before : set, atMs: clock.monotonic(), dateMs };
-          if (this.#trouble !== undefined) log.info({ provider: label }, 'the provider sends its keys again');
-          this.#trouble = undefined;
-        },
-        (error: Error) => {
-          const cause = error.cause instanceof Error ? error.cause : error;
-          const trouble = attempt.signal.aborted ? `no answer within ${fetchMsMax / 1_000} s` : cause.message;
-          if (trouble !== this.#trouble && !this.#isClosed)
-            log.warn({ provider: label, reason: trouble }, 'cannot get the keys of an identity provider');
-          this.#trouble = trouble;
-        },
-      )
-      .finally(() => {
-        stopTimer();
-        this.#fetching = undefined;
-        const waitMs = this.#trouble === undefined ? renewalMs : afterFailureMs;
-        if (!this.#isClosed) this.#cancel = clock.after(waitMs, () => this.#renew());
-      });
+    const deadline = new AbortController();
+    const stopTimer = clock.after(fetchMsMax, () => deadline.abort());
+    const signal = AbortSignal.any([deadline.signal, this.signal]);
+    try {
+      const { dateMs, set } = await downloadKeySet(keys, { fetch, signal });
+      const before = this.#last?.set;
+      this.#last = { set: before?.text === set.text ? before : set, atMs: clock.monotonic(), dateMs };
+      if (this.#trouble !== undefined) log.info({ provider: label }, 'the provider sends its keys again');
+      this.#trouble = undefined;
+    } catch (error) {
+      throw signal.aborted ? new Error(`no answer within ${fetchMsMax / 1_000} s`) : error;
+    } finally {
+      stopTimer();
+    }
+  }
+
+  #noteTrouble(error: Error): void {
+    const { message: reason } = error.cause instanceof Error ? error.cause : error;
+    if (reason !== this.#trouble && !this.isClosed)
+      this.#context.log.warn(
+        { provider: this.#provider.label, reason },
+        'cannot get the keys of an identity provider',
+      );
+    this.#trouble = reason;
   }
 }

@@ -8,6 +8,7 @@
 
 import type { Databases } from '../database/databases.ts';
 import type { Group } from '../log/group/group.ts';
+import { BackgroundTask, type NextRun } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { isLogged } from '../strategies.ts';
@@ -29,39 +30,33 @@ export interface SystemDatabasesContext {
 /** A node without peers leads already, so its databases exist before the first request. */
 export async function openSystemDatabases(context: SystemDatabasesContext): Promise<SystemDatabases> {
   const opened = new SystemDatabases(context);
-  await opened.look();
+  opened.wake();
+  await opened.idle();
   return opened;
 }
 
-class SystemDatabases {
+class SystemDatabases extends BackgroundTask {
   readonly #context: SystemDatabasesContext;
   readonly #stopListening: () => void;
-  #running: Promise<void> | undefined;
-  #cancelRetry: () => void = () => {};
-  #isClosed = false;
 
   constructor(context: SystemDatabasesContext) {
-    this.#context = context;
-    this.#stopListening = context.group.onChange(() => void this.look());
-  }
-
-  /** Resolves after one try, which does nothing where this node does not lead. */
-  look(): Promise<void> {
-    this.#running ??= this.#tryOnce().finally(() => {
-      this.#running = undefined;
+    super({
+      clock: context.clock,
+      run: () => this.#createMissing(),
+      onFailure: (err) => context.log.warn({ err }, 'a system database could not be created yet'),
+      backoff: { firstMs: retryMs },
     });
-    return this.#running;
+    this.#context = context;
+    this.#stopListening = context.group.onChange(() => this.wake());
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
     this.#stopListening();
-    this.#cancelRetry();
-    await this.#running;
+    return super.close();
   }
 
   get #leads(): boolean {
-    return !this.#isClosed && this.#context.group.status().leaderReady;
+    return !this.isClosed && this.#context.group.status().leaderReady;
   }
 
   /** False: a member may still run 0.3.0. */
@@ -76,17 +71,10 @@ class SystemDatabases {
     return true;
   }
 
-  async #tryOnce(): Promise<void> {
-    const { clock, cluster, log } = this.#context;
-    this.#cancelRetry();
-    try {
-      const waitsForUpgrade = this.#leads && !(await this.#shareReplicator());
-      if (this.#leads && !cluster.isInCatalog('_users')) await cluster.createSystemDatabase('_users');
-      if (this.#leads && waitsForUpgrade)
-        this.#cancelRetry = clock.after(upgradeLookMs, () => void this.look());
-    } catch (cause) {
-      log.warn({ err: cause }, 'a system database could not be created yet');
-      if (!this.#isClosed) this.#cancelRetry = clock.after(retryMs, () => void this.look());
-    }
+  async #createMissing(): Promise<NextRun | undefined> {
+    const { cluster } = this.#context;
+    const waitsForUpgrade = this.#leads && !(await this.#shareReplicator());
+    if (this.#leads && !cluster.isInCatalog('_users')) await cluster.createSystemDatabase('_users');
+    return this.#leads && waitsForUpgrade ? { afterMs: upgradeLookMs } : undefined;
   }
 }

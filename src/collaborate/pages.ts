@@ -11,6 +11,7 @@ import { isSwitched } from '../database/gate.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
@@ -59,7 +60,7 @@ export class Pages implements Collaboration {
   readonly #open = new Map<Database, OpenDatabase>();
   readonly #sockets: WebSocketServer;
   readonly #shares: MemoryShares;
-  #cancelBeat: (() => void) | undefined;
+  readonly #beats: BackgroundTask;
   #isClosing = false;
 
   constructor(context: PagesContext) {
@@ -74,7 +75,15 @@ export class Pages implements Collaboration {
       perMessageDeflate: false,
       maxPayload: this.#limits.messageBytesMax,
     });
-    this.#beatLater();
+    this.#beats = new BackgroundTask({
+      clock: context.clock,
+      run: () => {
+        for (const page of this.#all()) for (const editor of page.editors) editor.beat();
+      },
+      onFailure: context.onDefect,
+      pace: { afterMs: this.#limits.beatMs },
+    });
+    this.#beats.start();
     context.databases.follow((name) => {
       const database = context.databases.has(name) ? context.databases.get(name) : undefined;
       const open = database?.gate.isClosed === true ? this.#open.get(database) : undefined;
@@ -131,7 +140,7 @@ export class Pages implements Collaboration {
   /** Stores all pages, and tells their editors to connect to another node. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    this.#cancelBeat?.();
+    void this.#beats.close();
     await within(this.#context.clock, this.#limits.closeMsMax, this.#store(this.#all()));
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
   }
@@ -239,14 +248,6 @@ export class Pages implements Collaboration {
     if (!(error instanceof TercetError)) this.#context.onDefect(error);
     const fields = { database: database.name, id, err: error };
     this.#context.log.warn(fields, 'a document of live editing could not be stored; the node tries again');
-  }
-
-  #beatLater(): void {
-    const { clock } = this.#context;
-    this.#cancelBeat = clock.after(this.#limits.beatMs, () => {
-      for (const page of this.#all()) for (const editor of page.editors) editor.beat();
-      this.#beatLater();
-    });
   }
 }
 

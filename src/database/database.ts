@@ -870,7 +870,7 @@ export class Database {
   /** Resolves when the rule has been applied to all conflicts that existed at the call. */
   async conflictsSettled(): Promise<void> {
     await this.#settler?.idle();
-    await this.#siblings?.running;
+    await this.#siblings?.idle();
   }
 
   /** Makes every replica compact, each after all earlier writes. */
@@ -939,7 +939,7 @@ export class Database {
    */
   async retire(reason?: TercetError): Promise<void> {
     this.#gone ??= reason ?? noDatabase();
-    const settling = (this.#settler ?? this.#siblings)?.stop();
+    const settling = (this.#settler ?? this.#siblings)?.close();
     this.#commits.end(this.#gone);
     this.gate.end(this.#gone);
     const uploads = this.#blobs?.retire(this.#gone);
@@ -1063,7 +1063,7 @@ export class Database {
       maySettle: () => this.hasConflictList && this.#writes.decidesHere?.() !== false,
       rule: () => this.#ruleInForce(),
     });
-    if (this.#counters.openConflicts !== 0 || this.#settler.mayHaveContested) this.#settler.look();
+    if (this.#counters.openConflicts !== 0 || this.#settler.mayHaveContested) this.#settler.wake();
   }
 
   #ruleInForce(areFunctionsKnown = true): ResolverRule | undefined {

@@ -21,6 +21,7 @@ import {
 import { documentParts } from '../document/document.ts';
 import { failure, isErrorCode } from '../errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { isToBlame, Thread, ThreadEnded } from '../runtime/thread.ts';
 import { ThreadQueue } from '../runtime/thread-queue.ts';
@@ -121,8 +122,7 @@ export class NodeIndexes implements Indexes {
   readonly #copies = new Map<string, number>();
   readonly #cleanups: DueCleanups;
   readonly #answerMsMax: number;
-  #isClosed = false;
-  #cancelLook: (() => void) | undefined;
+  readonly #task: BackgroundTask;
 
   constructor(options: NodeIndexesOptions) {
     this.#options = options;
@@ -131,20 +131,20 @@ export class NodeIndexes implements Indexes {
     this.#thread = new Thread({ module, data: { directory, limits }, heapMegabytesMax });
     this.#answerMsMax = limits.timeMsMax + graceMs;
     this.#cleanups = new DueCleanups(options.databases, unusedMsMax);
-    this.#lookLater();
-  }
-
-  #lookLater(): void {
-    this.#cancelLook = this.#options.clock.after(lookEveryMs, () => {
-      void this.removeUnused().finally(() => {
-        if (!this.#isClosed) this.#lookLater();
-      });
+    this.#task = new BackgroundTask({
+      clock: options.clock,
+      run: () => this.removeUnused(),
+      onFailure: (error) => {
+        if (!this.#task.isClosed) options.onDefect?.(error);
+      },
+      pace: { afterMs: lookEveryMs },
     });
+    this.#task.start();
   }
 
   /** Removes indexes of deleted databases, and those that no design document has named for a day. */
   async removeUnused(): Promise<void> {
-    const { clock, databases, onDefect, usedIn } = this.#options;
+    const { clock, databases, usedIn } = this.#options;
     // Without a thread no index is in use, and unused ones take only disk space.
     if (usedIn === undefined || !this.#thread.isRunning) return;
     const nowMs = clock.now();
@@ -165,14 +165,14 @@ export class NodeIndexes implements Indexes {
       await this.#ask(undefined, { kind: 'keepDatabases', numbers });
     } catch (error) {
       for (const name of due) this.#cleanups.add(name);
-      if (!this.#isClosed) onDefect?.(error);
+      throw error;
     }
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
+    // A removal that is under way fails when the thread ends.
+    void this.#task.close();
     this.#cleanups.close();
-    this.#cancelLook?.();
     await this.#thread.close();
   }
 
@@ -288,7 +288,7 @@ export class NodeIndexes implements Indexes {
       try {
         return await ask();
       } catch (error) {
-        if (!(error instanceof ThreadEnded) || this.#isClosed || attempt === attemptsMax)
+        if (!(error instanceof ThreadEnded) || this.#task.isClosed || attempt === attemptsMax)
           throw toldFailure(error);
       }
     }
@@ -503,7 +503,7 @@ export class NodeIndexes implements Indexes {
     question: IndexQuestion,
     timeMsMax?: number,
   ): Promise<Answer> {
-    if (this.#isClosed) throw failure('service_unavailable', 'The node is stopping.');
+    if (this.#task.isClosed) throw failure('service_unavailable', 'The node is stopping.');
     try {
       const ask = () => this.#thread.ask<Answer>(question, timeMsMax);
       const wish = { isShort: timeMsMax === undefined, asker: database && this.#askers.get(database) };

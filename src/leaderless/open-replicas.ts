@@ -118,8 +118,9 @@ export async function openReplicas(
     },
     async close() {
       liveness.stop();
-      antiEntropy.stop();
-      rejoining.stop();
+      // A comparison may wait for a peer.
+      void antiEntropy.close();
+      void rejoining.close();
       sets.end();
       closing.close();
       await handoff.close();

@@ -10,7 +10,7 @@
  */
 
 import type { Databases } from '../database/databases.ts';
-import { atNextBeat } from '../runtime/beat.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -24,7 +24,7 @@ export interface DamageRepairContext {
   readonly databases: Databases;
   readonly catalog: Pick<Catalog, 'loggedNames'>;
   readonly group: () => Pick<Group, 'status' | 'transferLeadership'>;
-  readonly target: { readonly need: (need: StateNeed) => void; readonly settled: () => Promise<void> };
+  readonly target: { readonly need: (need: StateNeed) => void; readonly idle: () => Promise<void> };
   /** Lets the leader begin replicas that no member has. Resolves with whether there were any. */
   readonly beginLacking?: () => Promise<boolean>;
   readonly clock: Clock;
@@ -39,30 +39,15 @@ export function repairBegun(clock: Clock): Promise<void> {
   return pause(clock, 3 * lookMs);
 }
 
-export class DamageRepair {
+export class DamageRepair extends BackgroundTask {
   readonly #context: DamageRepairContext;
-  #cancelNext: () => void = () => {};
   /** The names of the damaged databases that the log mentioned last. */
   #told = '';
-  #isStopped = false;
 
   constructor(context: DamageRepairContext) {
+    const { clock, onDefect } = context;
+    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: lookMs } });
     this.#context = context;
-  }
-
-  start(): void {
-    if (this.#isStopped) return;
-    const { clock, onDefect } = this.#context;
-    this.#cancelNext = atNextBeat(clock, lookMs, () => {
-      void this.#repair()
-        .catch(onDefect)
-        .then(() => this.start());
-    });
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelNext();
   }
 
   async #repair(): Promise<void> {
@@ -88,7 +73,7 @@ export class DamageRepair {
     }
     log.warn({ from: leader, databases: names }, 'databases that the disk damaged are fetched anew');
     target.need({ from: leader, atLeast: applied, scope: 'changes', damaged });
-    await target.settled();
+    await target.idle();
   }
 
   /** The damaged databases, with the references that the group has for them. */

@@ -147,7 +147,8 @@ export class ReplicatedLog {
     const repair = new DamageRepair({ ...held, target });
     repair.start();
     const close = async () => {
-      repair.stop();
+      // A repair may wait for another node.
+      void repair.close();
       await target.close();
       forwarded.close();
       await group.close();

@@ -20,6 +20,7 @@ import { type Digest, deriveRevision, digestOf } from '../document/graph/revisio
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { TercetError } from '../errors.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { sparingLog } from '../runtime/sparing-log.ts';
@@ -45,54 +46,49 @@ export interface StoredReplicationsContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class StoredReplications {
+export class StoredReplications extends BackgroundTask {
   readonly #context: StoredReplicationsContext;
   readonly #waiting = new Set<string>();
   #stops: readonly (() => void)[] = [];
-  #cancelRetry: () => void = () => {};
-  #working: Promise<void> = Promise.resolve();
-  #isClosed = false;
 
   constructor(context: StoredReplicationsContext) {
-    this.#context = { ...context, log: sparingLog(context.log, context.clock) };
+    const { clock, onDefect } = context;
+    const log = sparingLog(context.log, clock);
+    super({
+      clock,
+      run: () => this.#moveAll(),
+      onFailure: (cause) => {
+        if (!(cause instanceof TercetError)) onDefect(cause);
+        else if (!this.isClosed)
+          log.warn({ reason: cause.reason }, "the replications of this node are not yet the cluster's");
+      },
+      backoff: { firstMs: retryMs },
+    });
+    this.#context = { ...context, log };
   }
 
-  start(): void {
+  override start(): void {
     const { cluster, databases } = this.#context;
     const note = (name: string) => {
       if (name.startsWith(asidePrefix)) this.#waiting.add(name);
-      if (name.startsWith(asidePrefix) || name === replicatorName) this.#look();
+      if (name.startsWith(asidePrefix) || name === replicatorName) this.wake();
     };
-    this.#stops = [databases.follow(note), cluster.onLeaderChange(() => this.#look())];
+    this.#stops = [databases.follow(note), cluster.onLeaderChange(() => this.wake())];
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
     for (const stop of this.#stops) stop();
-    this.#cancelRetry();
-    await this.#working;
-  }
-
-  #look(): void {
-    const { clock, log, onDefect } = this.#context;
-    this.#working = this.#working
-      .then(() => this.#moveAll())
-      .catch((cause: unknown) => {
-        if (!(cause instanceof TercetError)) return onDefect(cause);
-        if (this.#isClosed) return;
-        log.warn({ reason: cause.reason }, "the replications of this node are not yet the cluster's");
-        this.#cancelRetry();
-        this.#cancelRetry = clock.after(retryMs, () => this.#look());
-      });
+    return super.close();
   }
 
   async #moveAll(): Promise<void> {
     const { cluster, databases } = this.#context;
-    if (this.#isClosed) return;
+    // The catalog may be in the middle of the change that has woken the task.
+    await Promise.resolve();
     // A witness gets no database of the cluster. Without one of its own, it passes requests on to the leader.
     if (!cluster.hasDocuments()) await databases.deleteUnused(replicatorName);
     for (const name of this.#waiting) {
-      if (this.#isClosed || !isShared(databases)) return;
+      if (this.isClosed || !isShared(databases)) return;
       if (this.#isOwn(name)) await this.#move(databases.get(name));
       this.#waiting.delete(name);
     }
@@ -110,7 +106,7 @@ export class StoredReplications {
       conflicts: true,
     })) {
       for (const { deleted, document } of rows) {
-        if (this.#isClosed) return;
+        if (this.isClosed) return;
         if (deleted || document === undefined) continue;
         const isTaken = await this.#bring(document);
         isWhole &&= isTaken && document.attachments.length === 0 && document.conflicts === undefined;

@@ -24,6 +24,7 @@ import { adminsOnly } from '../database/settings.ts';
 import { failure, TercetError } from '../errors.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
 import type { PerUserSection } from '../per-user-settings.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
@@ -33,7 +34,8 @@ const checkpointId = '_local/tercet-per-user';
 const usersPerCheckpoint = 500;
 /** Users that share round trips of the log. Writes of clients wait behind their entries, so they are few. */
 const usersAtOnce = 32;
-const retryMs = { first: 500, max: 60_000 };
+/** Each commit of `_users` wakes the task, and each retry goes through all users since the checkpoint. */
+const backoff = { firstMs: 500, maxMs: 60_000, holdsWakes: true };
 
 interface Grant {
   readonly database: string;
@@ -59,34 +61,38 @@ export interface UserUpkeepContext {
   readonly log: Log;
 }
 
-export class UserUpkeep {
+export class UserUpkeep extends BackgroundTask {
   readonly #context: UserUpkeepContext;
   readonly #locks = new IdLocks();
   #listeners: readonly (() => void)[] = [];
-  #running: Promise<void> | undefined;
-  #cancelRetry: (() => void) | undefined;
-  #failures = 0;
-  #isAsked = false;
-  #isClosed = false;
 
   constructor(context: UserUpkeepContext) {
+    super({
+      clock: context.clock,
+      run: () =>
+        this.#readChanges().catch((cause: unknown) => {
+          // The next leader does the rest.
+          if (this.#mayWork()) throw cause;
+        }),
+      onFailure: (err) =>
+        context.log.warn({ err }, 'the database of a user cannot be created or changed yet'),
+      backoff,
+    });
     this.#context = context;
   }
 
-  start(): void {
+  override start(): void {
     const { cluster, databases } = this.#context;
     this.#listeners = [
-      cluster.onLeaderChange(() => this.#look()),
-      databases.onCommit((name) => name === '_users' && this.#look()),
+      cluster.onLeaderChange(() => this.wake()),
+      databases.onCommit((name) => name === '_users' && this.wake()),
     ];
-    this.#look();
+    this.wake();
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
     for (const stop of this.#listeners) stop();
-    await this.#running;
-    this.#cancelRetry?.();
+    return super.close();
   }
 
   /** Whether the user exists, and has changed since the checkpoint. Every node can tell this. */
@@ -230,32 +236,10 @@ export class UserUpkeep {
     });
   }
 
-  #look(): void {
-    this.#isAsked = true;
-    if (this.#running !== undefined || this.#cancelRetry !== undefined || !this.#mayWork()) return;
-    this.#isAsked = false;
-    this.#running = this.#readChanges()
-      .catch((cause: unknown) => this.#retryLater(cause))
-      .finally(() => {
-        this.#running = undefined;
-        if (this.#isAsked) this.#look();
-      });
-  }
-
-  #retryLater(cause: unknown): void {
-    if (!this.#mayWork()) return;
-    const { clock, log } = this.#context;
-    log.warn({ err: cause }, 'the database of a user cannot be created or changed yet');
-    this.#cancelRetry = clock.after(Math.min(retryMs.first * 2 ** this.#failures++, retryMs.max), () => {
-      this.#cancelRetry = undefined;
-      this.#look();
-    });
-  }
-
   /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may make the room that is missing. */
   async #readChanges(): Promise<void> {
     const users = this.#users();
-    if (users === undefined) return;
+    if (users === undefined || !this.#mayWork()) return;
     const rules = this.#rules();
     const mayGoOn = () => this.#mayWork() && this.#users() === users && this.#rules() === rules;
     let failed: unknown;
@@ -276,7 +260,6 @@ export class UserUpkeep {
       page = await changedUsers(users, sequence);
     }
     if (failed !== undefined) throw failed;
-    this.#failures = 0;
   }
 
   /** The sequence of `_users` up to which all steps are done under the present settings. */
@@ -296,7 +279,7 @@ export class UserUpkeep {
   }
 
   #mayWork(): boolean {
-    return !this.#isClosed && this.#context.cluster.log.isLeading;
+    return !this.isClosed && this.#context.cluster.log.isLeading;
   }
 
   /** Undefined while users get no databases. */

@@ -14,6 +14,7 @@ import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
 import { OptionsError } from '../config.ts';
 import { markedEncoding } from '../document/text/text-encoding.ts';
+import { BackgroundTask } from './background-task.ts';
 import type { Log } from './log.ts';
 import type { Clock } from './ports.ts';
 
@@ -62,13 +63,12 @@ export class Certificates {
   readonly #files: CertificateFiles;
   readonly #means: Means;
   readonly #listeners: ((shown: ShownCertificate) => void)[] = [];
+  readonly #task: BackgroundTask;
   #contents: readonly (Buffer | undefined)[];
   #material: Material;
   /** Why the node could not use the files when it last read them, and whether the log has it. */
   #wrong: { readonly reason: string; readonly isTold: boolean } | undefined;
   #toldOfEndMs = Number.NEGATIVE_INFINITY;
-  #cancelLook: () => void = () => {};
-  #isClosed = false;
 
   /** @throws OptionsError that names the file and says what is wrong with it */
   static async open(files: CertificateFiles, means: Means): Promise<Certificates> {
@@ -80,9 +80,15 @@ export class Certificates {
     this.#means = means;
     this.#contents = contents;
     this.#material = check(files, contents, means.clock.now());
+    this.#task = new BackgroundTask({
+      clock: means.clock,
+      run: () => this.#look('when_it_stays'),
+      onFailure: (err) => means.log.error({ err }, 'a defect in reading the certificates'),
+      pace: { afterMs: lookMs },
+    });
     if (contents.every((content) => content === undefined)) return;
     this.#tellOfEnd();
-    this.#lookLater();
+    this.#task.start();
   }
 
   readonly trust: Trust = () => this.#material.trusted ?? {};
@@ -103,15 +109,7 @@ export class Certificates {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#cancelLook();
-  }
-
-  #lookLater(): void {
-    if (this.#isClosed) return;
-    this.#cancelLook = this.#means.clock.after(lookMs, () => {
-      void this.#look('when_it_stays').finally(() => this.#lookLater());
-    });
+    void this.#task.close();
   }
 
   async #look(complain: 'at_once' | 'when_it_stays'): Promise<void> {

@@ -1,7 +1,7 @@
 /** Repeats a step that fetches news from elsewhere: at once while there are more, otherwise after a pause. */
 
+import { BackgroundTask, type NextRun } from './background-task.ts';
 import type { Clock } from './ports.ts';
-import { Timers } from './timers.ts';
 
 const idleMs = 100;
 const retryMs = 500;
@@ -17,54 +17,47 @@ export interface FollowerContext {
 export class Follower {
   /** Why the last step failed. Undefined: it did not. */
   failure: string | undefined;
-  readonly #context: FollowerContext;
-  readonly #pauses = new Timers();
-  readonly #running: Promise<void>;
+  readonly #task: BackgroundTask;
   /** Callers of {@link catchUp} since the present step began. */
   readonly #waiting: ((hasAll: boolean) => void)[] = [];
-  #isStopped = false;
+  /** Callers from before the present step. */
+  readonly #served: ((hasAll: boolean) => void)[] = [];
 
-  constructor(context: FollowerContext) {
-    this.#context = context;
+  constructor({ clock, reasonOf, step }: FollowerContext) {
+    this.#task = new BackgroundTask({
+      clock,
+      run: () => this.#follow(step),
+      onFailure: (error) => {
+        this.failure = reasonOf(error);
+        for (const resolve of this.#served.splice(0)) resolve(false);
+      },
+      backoff: { firstMs: retryMs },
+    });
     // The owner of the step may still be in its constructor.
-    this.#running = Promise.resolve().then(() => this.#run());
+    queueMicrotask(() => this.#task.wake());
   }
 
   /** Resolves with true once everything is fetched that existed at the call, and with false at a failure or a stop. */
   catchUp(): Promise<boolean> {
-    if (this.#isStopped) return Promise.resolve(false);
-    this.#pauses.fireAll();
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    if (this.#task.isClosed) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve);
+      this.#task.wake();
+    });
   }
 
   /** Resolves when the last step has ended. */
-  stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#pauses.fireAll();
-    return this.#running;
+  async stop(): Promise<void> {
+    await this.#task.close();
+    for (const resolve of [...this.#served, ...this.#waiting]) resolve(false);
   }
 
-  async #run(): Promise<void> {
-    const served: ((hasAll: boolean) => void)[] = [];
-    while (!this.#isStopped) {
-      served.push(...this.#waiting.splice(0));
-      const outcome = await this.#step();
-      if (outcome === 'more') continue;
-      for (const resolve of served.splice(0)) resolve(outcome === 'all');
-      if (this.#waiting.length > 0 || this.#isStopped) continue;
-      await this.#pauses.pause(this.#context.clock, outcome === 'all' ? idleMs : retryMs);
-    }
-    for (const resolve of [...served, ...this.#waiting]) resolve(false);
-  }
-
-  async #step(): Promise<'all' | 'more' | 'failed'> {
-    try {
-      const outcome = await this.#context.step();
-      this.failure = undefined;
-      return outcome;
-    } catch (error) {
-      this.failure = this.#context.reasonOf(error);
-      return 'failed';
-    }
+  async #follow(step: FollowerContext['step']): Promise<NextRun> {
+    this.#served.push(...this.#waiting.splice(0));
+    const outcome = await step();
+    this.failure = undefined;
+    if (outcome === 'more') return 'at_once';
+    for (const resolve of this.#served.splice(0)) resolve(true);
+    return { afterMs: idleMs };
   }
 }

@@ -10,6 +10,7 @@
 import { userIdPrefix } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { type Databases, templatesDatabase } from '../database/databases.ts';
+import { BackgroundTask, type NextRun } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { LeaderChanges } from './leader-changes.ts';
@@ -30,33 +31,36 @@ export interface DeletedAccountsContext {
   readonly log: Log;
 }
 
-export class DeletedAccounts {
+export class DeletedAccounts extends BackgroundTask {
   readonly #context: DeletedAccountsContext;
   #listeners: readonly (() => void)[] = [];
   #since = '0';
-  #running: Promise<void> | undefined;
-  #cancelRetry: (() => void) | undefined;
-  #isAsked = false;
-  #isClosed = false;
 
   constructor(context: DeletedAccountsContext) {
+    super({
+      clock: context.clock,
+      run: () => this.#readChanges(),
+      onFailure: (err) => {
+        if (this.#mayWork())
+          context.log.warn({ err }, 'a deleted account cannot leave its shared databases yet');
+      },
+      backoff: { firstMs: retryMs },
+    });
     this.#context = context;
   }
 
-  start(): void {
+  override start(): void {
     const { cluster, databases } = this.#context;
     this.#listeners = [
-      cluster.onLeaderChange(() => this.#look()),
-      databases.onCommit((name) => name === '_users' && this.#look()),
+      cluster.onLeaderChange(() => this.wake()),
+      databases.onCommit((name) => name === '_users' && this.wake()),
     ];
-    this.#look();
+    this.wake();
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
     for (const stop of this.#listeners) stop();
-    await this.#running;
-    this.#cancelRetry?.();
+    return super.close();
   }
 
   /** The creation of an account waits for this, so that it gets no right of a deleted account with the same name. */
@@ -72,24 +76,8 @@ export class DeletedAccounts {
     await users.replaceLocal({ id, named: undefined, body });
   }
 
-  #look(): void {
-    this.#isAsked = true;
-    if (this.#running !== undefined || !this.#mayWork()) return;
-    this.#isAsked = false;
-    this.#cancelRetry?.();
-    this.#running = this.#readChanges()
-      .catch((cause: unknown) => {
-        if (!this.#mayWork()) return;
-        this.#context.log.warn({ err: cause }, 'a deleted account cannot leave its shared databases yet');
-        this.#cancelRetry = this.#context.clock.after(retryMs, () => this.#look());
-      })
-      .finally(() => {
-        this.#running = undefined;
-        if (this.#isAsked) this.#look();
-      });
-  }
-
-  async #readChanges(): Promise<void> {
+  async #readChanges(): Promise<NextRun | undefined> {
+    if (!this.#mayWork()) return undefined;
     const users = this.#context.databases.get('_users');
     const deleted: string[] = [];
     let [since, count] = [this.#since, 0];
@@ -104,18 +92,18 @@ export class DeletedAccounts {
       [since, count] = [lastSequence, count + rows.length];
     }
     for (const id of deleted) {
-      if (!this.#mayWork()) return;
+      if (!this.#mayWork()) return undefined;
       await this.settle(id.slice(userIdPrefix.length));
     }
     this.#since = since;
-    this.#isAsked ||= count === usersAtOnce;
+    return count === usersAtOnce ? 'at_once' : undefined;
   }
 
   /** A cluster without templates reads nothing. */
   #mayWork(): boolean {
     const { cluster, databases } = this.#context;
     return (
-      !this.#isClosed && cluster.log.isLeading && databases.has('_users') && databases.has(templatesDatabase)
+      !this.isClosed && cluster.log.isLeading && databases.has('_users') && databases.has(templatesDatabase)
     );
   }
 }

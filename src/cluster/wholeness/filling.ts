@@ -2,14 +2,14 @@
 
 import { TercetError } from '../../errors.ts';
 import { isFilling, nextStage } from '../../replication/wholeness.ts';
+import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
-import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { FillSources, type FillSourcesContext, pulledDatabases } from './fill-sources.ts';
 
 const stepMs = 250;
+const backoff = { firstMs: stepMs, maxMs: 60_000 };
 
 export interface FillingContext extends FillSourcesContext {
   readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'readBarrier' | 'status'>;
@@ -22,54 +22,55 @@ export interface FillingContext extends FillSourcesContext {
 export class Filling {
   readonly #context: FillingContext;
   readonly #sources: FillSources;
-  readonly #pauses = new Timers();
+  readonly #catalogTask: BackgroundTask;
+  readonly #stageTask: BackgroundTask;
   #startedAt = 0;
   #isCatalogCurrent = false;
-  #isClosed = false;
 
   constructor(context: FillingContext) {
     this.#context = context;
     this.#sources = new FillSources(context);
+    const { clock, onDefect: onFailure } = context;
+    this.#catalogTask = new BackgroundTask({ clock, run: () => this.#reachCatalog(), onFailure, backoff });
+    this.#stageTask = new BackgroundTask({ clock, run: () => this.#advance(), onFailure, backoff });
   }
 
   async start(): Promise<void> {
-    const { clock, onDefect, stage } = this.#context;
+    const { clock, stage } = this.#context;
     this.#startedAt = clock.monotonic();
     // A node without peers is whole before its first request.
     if (stage.now === 'returning') await this.#step();
-    this.#reachCatalog().catch(onDefect);
-    this.#run().catch(onDefect);
+    this.#catalogTask.wake();
+    this.#stageTask.wake();
   }
 
+  /** Does not wait for a step, which may itself wait for a leader. */
   close(): void {
-    this.#isClosed = true;
-    this.#pauses.fireAll();
+    void this.#catalogTask.close();
+    void this.#stageTask.close();
   }
 
   get #isOver(): boolean {
-    return this.#isClosed || this.#context.stage.now === 'whole';
+    return this.#stageTask.isClosed || this.#context.stage.now === 'whole';
   }
 
-  async #reachCatalog(): Promise<void> {
-    const { clock, cluster } = this.#context;
-    while (!this.#isOver && !this.#isCatalogCurrent) {
-      // A witness passes the barrier without any database. It is filled if it ever becomes another kind of member.
-      const hasPassed = cluster.hasDocuments() && (await succeeds(cluster.readBarrier()));
-      if (this.#isOver) return;
-      this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
-      if (!this.#isCatalogCurrent) await pause(clock, stepMs);
-    }
-    this.#pauses.fireAll();
+  async #reachCatalog(): Promise<NextRun | undefined> {
+    const { cluster } = this.#context;
+    // A witness passes the barrier without any database. It is filled if it ever becomes another kind of member.
+    const hasPassed = !this.#isOver && cluster.hasDocuments() && (await succeeds(cluster.readBarrier()));
+    if (this.#isOver) return undefined;
+    this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
+    if (!this.#isCatalogCurrent) return { afterMs: stepMs };
+    this.#stageTask.wake();
+    return undefined;
   }
 
-  async #run(): Promise<void> {
-    const { clock, stage } = this.#context;
-    while (!this.#isOver) {
-      const before = stage.now;
-      await succeeds(this.#step());
-      if (this.#isOver || stage.now !== before) continue;
-      await this.#pauses.pause(clock, stepMs);
-    }
+  async #advance(): Promise<NextRun | undefined> {
+    const { stage } = this.#context;
+    if (this.#isOver) return undefined;
+    const before = stage.now;
+    await succeeds(this.#step());
+    return stage.now === before ? { afterMs: stepMs } : 'at_once';
   }
 
   async #step(): Promise<void> {
@@ -79,7 +80,7 @@ export class Filling {
     const isRegionCurrent =
       before === 'copying' && isInside && (await succeeds(region.leadership.readBarrier()));
     const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
-    if (this.#isClosed) return;
+    if (this.#stageTask.isClosed) return;
     stage.awaited = survey?.awaited;
     const next = nextStage(before, {
       sinceStartMs: clock.monotonic() - this.#startedAt,

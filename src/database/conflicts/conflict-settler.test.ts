@@ -164,7 +164,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.setResolver('last-write-wins');
     await database.insert([root]);
     await database.edit([deletion]);
-    const looking = vi.spyOn(ConflictSettler.prototype, 'look').mockReturnValue();
+    const looking = vi.spyOn(ConflictSettler.prototype, 'wake').mockReturnValue();
     await database.insert([earlyEdit]);
     expect(await outcome(database)).toBe('found');
     looking.mockRestore();
@@ -198,7 +198,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.edit([deletion]);
     await database.insert([stamped(earlyEdit, 2 ** 47)]);
     await database.conflictsSettled();
-    const looking = vi.spyOn(ConflictSettler.prototype, 'look');
+    const looking = vi.spyOn(ConflictSettler.prototype, 'wake');
     await database.edit([edit('other', {})]);
     expect(looking).not.toHaveBeenCalled();
   });

@@ -10,7 +10,6 @@
  * result.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { generationMax, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { addRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';
@@ -20,6 +19,8 @@ import type { History } from '../../document/merge/traced-marks.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { sidesOf } from '../../document/synced-document.ts';
 import { choicesOfSides } from '../../document/text/text-ancestry.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
+import type { Clock } from '../../runtime/ports.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { after, type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
@@ -51,6 +52,7 @@ interface SettlerContext {
   readonly name: string;
   readonly keys: DatabaseKeys;
   readonly store: Store;
+  readonly clock: Clock;
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
 }
 
@@ -67,7 +69,7 @@ interface SettlerHost {
 /** See conflict-list.ts. */
 type List = typeof keyKinds.conflict | typeof keyKinds.contested;
 
-export class ConflictSettler {
+export class ConflictSettler extends BackgroundTask {
   readonly #context: SettlerContext;
   readonly #host: SettlerHost;
   /** For each list, the sequence up to which all its documents have been handled since the rule was chosen. */
@@ -77,13 +79,18 @@ export class ConflictSettler {
   /** The sides of each document whose merge has exceeded its budget. */
   readonly #givenUp = new Map<string, readonly Revision[]>();
   #beginnings = 0;
-  #isAsked = false;
-  readonly #stopping = new AbortController();
   /** The time at which the node has rested for all its merges of texts. */
   #restedAtMs = 0;
-  #running: Promise<void> | undefined;
 
   constructor(context: SettlerContext, host: SettlerHost) {
+    super({
+      clock: context.clock,
+      run: () => this.#run(),
+      // The next write starts another try, so a database that nobody uses has no timer.
+      onFailure: (cause) => {
+        if (!this.isClosed) context.onBackgroundFailure('resolving conflicts', cause);
+      },
+    });
     this.#context = context;
     this.#host = host;
   }
@@ -97,12 +104,6 @@ export class ConflictSettler {
     this.#mayHaveContested = true;
   }
 
-  /** Starts looking for new conflicts. */
-  look(): void {
-    this.#isAsked = true;
-    this.#running ??= this.#run();
-  }
-
   /** Handles all conflicts again, because a new rule may settle others. */
   beginAnew(): void {
     this.#seen.clear();
@@ -111,43 +112,17 @@ export class ConflictSettler {
     this.#givenUp.clear();
   }
 
-  async idle(): Promise<void> {
-    while (this.#running !== undefined) await this.#running;
-  }
-
-  async stop(): Promise<void> {
-    this.#stopping.abort();
-    await this.#running;
-  }
-
-  get #isStopped(): boolean {
-    return this.#stopping.signal.aborted;
-  }
-
   async #run(): Promise<void> {
-    try {
-      while (this.#isAsked && !this.#isStopped) {
-        this.#isAsked = false;
-        if (this.#host.maySettle()) await this.#settleNew();
-        await this.#rest();
-      }
-    } catch (cause) {
-      // The next write starts another try.
-      if (!this.#isStopped) this.#context.onBackgroundFailure('resolving conflicts', cause);
-    } finally {
-      this.#running = undefined;
-    }
+    if (this.#host.maySettle()) await this.#settleNew();
+    const restMs = this.#restedAtMs - this.#context.clock.monotonic() - owedMsMax;
+    if (restMs > 0) await this.pause(restMs);
   }
 
+  /** The work is measured in real time, because the processor does it whatever the node's clock says. */
   #oweRest(begunMs: number): void {
-    const nowMs = performance.now();
-    const restedAtMs = Math.max(this.#restedAtMs, nowMs) + restPerWork * (nowMs - begunMs);
+    const nowMs = this.#context.clock.monotonic();
+    const restedAtMs = Math.max(this.#restedAtMs, nowMs) + restPerWork * (performance.now() - begunMs);
     this.#restedAtMs = Math.min(restedAtMs, nowMs + restMsMax);
-  }
-
-  async #rest(): Promise<void> {
-    const restMs = this.#restedAtMs - performance.now() - owedMsMax;
-    if (restMs > 0) await sleep(restMs, undefined, { signal: this.#stopping.signal });
   }
 
   async #settleNew(): Promise<void> {
@@ -167,12 +142,12 @@ export class ConflictSettler {
     const { keys, store } = this.#context;
     const beginnings = this.#beginnings;
     // The rule and the leader can change while a thread merges.
-    const mayGoOn = () => !this.#isStopped && beginnings === this.#beginnings && this.#host.maySettle();
+    const mayGoOn = () => !this.isClosed && beginnings === this.#beginnings && this.#host.maySettle();
     const from = after(keys.ofNumber(list, this.#seen.get(list) ?? 0));
     for await (const entries of store.scan(keys.range(list, from), { keysOnly: true })) {
       for (const { key } of entries) {
         const rule = this.#host.rule();
-        if (rule === undefined || this.#isStopped) return false;
+        if (rule === undefined || this.isClosed) return false;
         const sequence = numberOf(key);
         const change = store.get(keys.ofNumber(keyKinds.sequence, sequence));
         // Undefined when the document has changed since. It then comes again at a later place.
@@ -221,7 +196,7 @@ export class ConflictSettler {
       const result = await runJob({
         tenant: `database:${this.#context.name}`,
         name: 'settleSides',
-        signal: this.#stopping.signal,
+        signal: this.signal,
         read: () => {
           begunMs = performance.now();
           return { input: sides, weight: weightOf(sides) };

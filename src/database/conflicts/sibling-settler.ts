@@ -3,10 +3,10 @@
  * those that are there when a database is opened, or another rule comes into force.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Revision } from '../../document/graph/revision.ts';
 import { resolveByTime } from '../../document/merge/last-write-wins.ts';
 import type { ResolvableLeaf, Settlement } from '../../document/merge/resolve.ts';
+import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import { runInSlices, type Tenant } from '../../runtime/time-slices.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
@@ -23,18 +23,20 @@ const restMs = 200;
 const pageRows = 1_000;
 const noContent: BodyRecord = { attachments: [], body: new Uint8Array(0) };
 
-export class SiblingSettler {
+export class SiblingSettler extends BackgroundTask {
   readonly #database: Database;
   readonly #context: DatabaseContext;
   readonly #tenant: Tenant;
   readonly #ids = new Set<string>();
   #isListDue = false;
   #after: string | undefined;
-  readonly #stopping = new AbortController();
-  /** Undefined while no document waits. */
-  running: Promise<void> | undefined;
 
   constructor(database: Database, context: DatabaseContext) {
+    super({
+      clock: context.clock,
+      run: () => this.#run(),
+      onFailure: (cause) => this.#report('listing the siblings', cause),
+    });
     this.#database = database;
     this.#context = context;
     this.#tenant = `database:${database.name}`;
@@ -42,31 +44,27 @@ export class SiblingSettler {
 
   add(id: string): void {
     this.#ids.add(id);
-    this.running ??= this.#run();
+    this.wake();
   }
 
   addListed(): void {
     this.#after = undefined;
     this.#isListDue = true;
-    this.running ??= this.#run();
+    this.wake();
   }
 
-  stop(): Promise<void> | undefined {
-    this.#stopping.abort();
-    return this.running;
-  }
-
-  async #run(): Promise<void> {
-    const { signal } = this.#stopping;
-    do {
-      await sleep(restMs);
-      const ids = [...this.#ids];
-      this.#ids.clear();
-      for (const id of ids)
-        await this.#report(`resolving the siblings of ${JSON.stringify(id)}`, this.#settle(id));
-      if (this.#isListDue && !signal.aborted) await this.#report('listing the siblings', this.#addPage());
-    } while ((this.#ids.size > 0 || this.#isListDue) && !signal.aborted);
-    this.running = undefined;
+  async #run(): Promise<NextRun | undefined> {
+    if (this.#ids.size === 0 && !this.#isListDue) return undefined;
+    await this.pause(restMs);
+    if (this.isClosed) return undefined;
+    const ids = [...this.#ids];
+    this.#ids.clear();
+    for (const id of ids)
+      await this.#settle(id).catch((cause: unknown) =>
+        this.#report(`resolving the siblings of ${JSON.stringify(id)}`, cause),
+      );
+    if (this.#isListDue && !this.isClosed) await this.#addPage();
+    return 'at_once';
   }
 
   async #addPage(): Promise<void> {
@@ -78,10 +76,8 @@ export class SiblingSettler {
     this.#isListDue ||= next !== undefined;
   }
 
-  #report(name: string, work: Promise<void>): Promise<void> {
-    return work.catch((cause: unknown) => {
-      if (!this.#stopping.signal.aborted) this.#context.onBackgroundFailure(name, cause);
-    });
+  #report(work: string, cause: unknown): void {
+    if (!this.isClosed) this.#context.onBackgroundFailure(work, cause);
   }
 
   /** When the document changes meanwhile, the turn of that change settles it, or adds it again. */
@@ -135,7 +131,7 @@ export class SiblingSettler {
     const result = await runJob({
       tenant: this.#tenant,
       name: 'settleSides',
-      signal: this.#stopping.signal,
+      signal: this.signal,
       read: () => ({ input, weight: input.bytes + input.steps }),
     });
     return result.kind === 'needs' ? this.#merge(head, leaves, [...needed, ...result.revisions]) : result;

@@ -11,7 +11,7 @@
  */
 
 import { TercetError } from '../../errors.ts';
-import { atNextBeat } from '../../runtime/beat.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { databaseNumberOf } from '../../store/keys.ts';
@@ -39,47 +39,27 @@ const looksPerTry = 60;
 /** The number of documents that are fetched, and held in memory, together. */
 const documentsTogether = 20;
 
-export class DocumentRepair {
+export class DocumentRepair extends BackgroundTask {
   readonly #options: DocumentRepairOptions;
   /** Messages that were logged already. A later try with the same result is not logged again. */
   readonly #told = new Set<string>();
-  #cancelNext: () => void = () => {};
-  #running: Promise<void> = Promise.resolve();
-  readonly #stop = new AbortController();
   #looks = 0;
 
   constructor(options: DocumentRepairOptions) {
+    const { clock, onDefect } = options;
+    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: lookMs } });
     this.#options = options;
   }
 
-  start(): void {
-    if (this.#isStopped) return;
-    this.#cancelNext = atNextBeat(this.#options.clock, lookMs, () => {
-      this.#running = this.repair()
-        .catch(this.#options.onDefect)
-        .then(() => this.start());
-    });
-  }
-
-  get #isStopped(): boolean {
-    return this.#stop.signal.aborted;
-  }
-
-  async close(): Promise<void> {
-    this.#stop.abort();
-    this.#cancelNext();
-    await this.#running;
-  }
-
   /** Checks once every database with damage. */
-  async repair(): Promise<void> {
+  async #repair(): Promise<void> {
     const { databases, store } = this.#options;
     this.#looks += 1;
     const { keys } = store.damage();
     if (keys.length === 0 || store.health().kind === 'read_only') return;
     const numbers = new Set(keys.map(databaseNumberOf));
     for (const name of databases.names()) {
-      if (this.#isStopped || !databases.has(name) || !numbers.has(databases.numberOf(name))) continue;
+      if (this.isClosed || !databases.has(name) || !numbers.has(databases.numberOf(name))) continue;
       const copiesOf = this.#options.copiesFor(databases.replication(name));
       if (copiesOf === undefined) continue;
       try {
@@ -101,9 +81,9 @@ export class DocumentRepair {
     for (const { id, isGivenUp } of found) if (isGivenUp) this.#tellGivenUp(database, id);
     const mayTryAll = this.#looks % looksPerTry === 0;
     const documents = found.filter(({ isGivenUp }) => !isGivenUp || mayTryAll);
-    for (let at = 0; at < documents.length && !this.#isStopped; at += documentsTogether) {
+    for (let at = 0; at < documents.length && !this.isClosed; at += documentsTogether) {
       const damaged = documents.slice(at, at + documentsTogether);
-      const copies = await unlessStopped(copiesOf(database, damaged, this.#stop.signal), this.#stop.signal);
+      const copies = await unlessStopped(copiesOf(database, damaged, this.signal), this.signal);
       if (copies === undefined) return;
       for (const each of damaged) await this.#end(database, each, copies);
     }

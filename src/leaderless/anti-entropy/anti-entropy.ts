@@ -7,6 +7,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { noDatabase, TercetError } from '../../errors.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';
@@ -57,7 +58,7 @@ const comparedAtOnce = 500;
 const copyingAtOnce = 8;
 const noCounts: SessionCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
 
-export class AntiEntropy {
+export class AntiEntropy extends BackgroundTask {
   readonly #options: AntiEntropyOptions;
   readonly #due: DueRounds;
   /** The last round with each peer. */
@@ -68,27 +69,19 @@ export class AntiEntropy {
   readonly #copying = new Map<Database, Promise<unknown>>();
   readonly #room = new Room(copyingAtOnce);
   #turn = 0;
-  #cancelNext: () => void = () => {};
-  #isStopped = false;
 
   constructor(options: AntiEntropyOptions) {
+    const { clock, intervalMs, random } = options;
+    super({
+      clock,
+      run: () => this.#takeTurn(),
+      onFailure: (error) => this.#report(error),
+      pace: () => ({
+        afterMs: (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2),
+      }),
+    });
     this.#options = options;
     this.#due = new DueRounds(options.sets);
-  }
-
-  start(): void {
-    const { clock, intervalMs, random } = this.#options;
-    const delayMs = (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2);
-    this.#cancelNext = clock.after(delayMs, () => {
-      void this.#takeTurn()
-        .catch((error: unknown) => this.#report(error))
-        .then(() => this.start());
-    });
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelNext();
   }
 
   /**
@@ -179,7 +172,7 @@ export class AntiEntropy {
   #compareDue(peer: string): Promise<void> {
     return eachSideBySide(this.#due.take(peer), comparedAtOnce, async (name) => {
       const set = this.#due.current(name, peer);
-      if (set === undefined || this.#isStopped) return;
+      if (set === undefined || this.isClosed) return;
       const round = this.#options.liveness.isSuspected(peer)
         ? undefined
         : await this.compare(set, peer).catch((error: unknown) => this.#report(error));
@@ -220,7 +213,7 @@ export class AntiEntropy {
     const { database } = set;
     const leave = await this.#room.enter(1);
     try {
-      if (this.#isStopped) return failedRound('the node is stopping');
+      if (this.isClosed) return failedRound('the node is stopping');
       const sequence = database.currentSequence();
       const about = { database: database.name, peer, startedAtMs: clock.now() };
       const show = (counts: SessionCounts) => void this.#present.set(database, { ...about, ...counts });

@@ -8,7 +8,7 @@ import { TercetError } from '../../errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { atNextBeat } from '../../runtime/beat.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
@@ -46,29 +46,15 @@ interface Fill {
   error: string | null;
 }
 
-export class Rejoining {
+export class Rejoining extends BackgroundTask {
   readonly #options: RejoiningOptions;
   /** By identity of the database. */
   readonly #fills = new Map<string, Fill>();
-  #cancelNext: () => void = () => {};
-  #isStopped = false;
 
   constructor(options: RejoiningOptions) {
+    const { clock, onDefect, retryMs } = options;
+    super({ clock, run: () => this.#fillAll(), onFailure: onDefect, pace: { beatMs: retryMs } });
     this.#options = options;
-  }
-
-  start(): void {
-    const { clock, onDefect, retryMs } = this.#options;
-    this.#cancelNext = atNextBeat(clock, retryMs, () => {
-      void this.#fillAll()
-        .catch(onDefect)
-        .then(() => this.start());
-    });
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelNext();
   }
 
   /** Undefined: the replica has everything that it once acknowledged, or this node is no owner. */
@@ -85,7 +71,7 @@ export class Rejoining {
     const { isReplaying, log, sets } = this.#options;
     if (isReplaying()) return;
     await eachSideBySide(sets.unfilled(), filledAtOnce, async (set) => {
-      if (this.#isStopped) return;
+      if (this.isClosed) return;
       const fill = this.#fillOf(set);
       try {
         await this.#fill(set, fill);

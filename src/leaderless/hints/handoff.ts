@@ -10,6 +10,7 @@
 import { committedOf } from '../../database/leaderless/leaderless.ts';
 import { type WholeRevision, wholeDocument } from '../../database/reading/whole-documents.ts';
 import { TercetError } from '../../errors.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { atTurnEnd } from '../../runtime/turn-end.ts';
@@ -40,33 +41,37 @@ export class Handoff {
   readonly #options: HandoffOptions;
   /** By owner: cancels the next try. */
   readonly #tries = new Map<string, () => void>();
+  readonly #expiry: BackgroundTask;
   #waiting: Hint[] = [];
   #work: Promise<void> = Promise.resolve();
-  #cancelExpiry: () => void = () => {};
-  #isClosed = false;
 
   constructor(options: HandoffOptions) {
     this.#options = options;
+    this.#expiry = new BackgroundTask({
+      clock: options.clock,
+      run: () => options.store.expire(this.#windows()),
+      onFailure: (error) => this.#report(error),
+      pace: { afterMs: expiryMs },
+    });
   }
 
   /** Schedules deliveries, also of hints from before a restart. */
   start(): void {
     for (const owner of this.#options.book.backlogs().keys()) this.#tryWhenDue(owner);
-    this.#expireLater();
+    this.#expiry.start();
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancelExpiry();
+    const expiring = this.#expiry.close();
     for (const cancel of this.#tries.values()) cancel();
     void this.#guarded(() => this.#keepWaiting());
-    await this.#work;
+    await Promise.all([expiring, this.#work]);
   }
 
   /** Stores the hints a moment later, in one commit with others. No write waits for this. */
   keep(owner: string, set: ReplicaSet, revisions: readonly WholeRevision[]): void {
     // The store closes next. Anti-entropy brings the owner a write that was still open.
-    if (this.#isClosed) return;
+    if (this.#expiry.isClosed) return;
     if (this.#waiting.length === 0) atTurnEnd(() => void this.#guarded(() => this.#keepWaiting()));
     for (const { id, revision } of revisions) this.#waiting.push(hintFor(owner, set, id, revision));
   }
@@ -90,14 +95,6 @@ export class Handoff {
     if (hints.length > 0) await this.keepNow(hints);
   }
 
-  #expireLater(): void {
-    const { clock, store } = this.#options;
-    this.#cancelExpiry = clock.after(expiryMs, () => {
-      void this.#guarded(() => store.expire(this.#windows()));
-      this.#expireLater();
-    });
-  }
-
   #windows(): HintWindows {
     const { sets } = this.#options;
     return {
@@ -111,7 +108,7 @@ export class Handoff {
     const dueMs = book.dueAt(owner);
     this.#tries.get(owner)?.();
     this.#tries.delete(owner);
-    if (dueMs === undefined || this.#isClosed) return;
+    if (dueMs === undefined || this.#expiry.isClosed) return;
     const delayMs = Math.max(0, dueMs - clock.monotonic());
     this.#tries.set(
       owner,
@@ -159,7 +156,7 @@ export class Handoff {
     for await (const hints of store.ofOwner(owner)) {
       let left = hints;
       while (left.length > 0) {
-        const taken = this.#isClosed ? 0 : await this.#bringBatch(owner, left);
+        const taken = this.#expiry.isClosed ? 0 : await this.#bringBatch(owner, left);
         if (taken === 0) return book.failed(owner, this.#moment());
         left = left.slice(taken);
         isAny = true;
@@ -227,12 +224,14 @@ export class Handoff {
 
   /** Runs work in the background and logs its errors for the operator. */
   #guarded(work: () => Promise<void>): Promise<void> {
-    const guarded = work().catch((error: unknown) => {
-      const level = error instanceof TercetError ? 'warn' : 'error';
-      this.#options.log[level]({ err: error }, 'hints for other nodes cannot be kept or brought');
-    });
+    const guarded = work().catch((error: unknown) => this.#report(error));
     this.#work = Promise.all([this.#work, guarded]).then(() => undefined);
     return guarded;
+  }
+
+  #report(error: unknown): void {
+    const level = error instanceof TercetError ? 'warn' : 'error';
+    this.#options.log[level]({ err: error }, 'hints for other nodes cannot be kept or brought');
   }
 }
 

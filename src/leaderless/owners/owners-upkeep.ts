@@ -13,7 +13,7 @@
 import type { Databases } from '../../database/databases.ts';
 import type { Replication } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors.ts';
-import { atNextBeat } from '../../runtime/beat.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
@@ -65,7 +65,7 @@ interface Look extends Seniority {
   readonly isHeard: () => Promise<boolean>;
 }
 
-export class OwnersUpkeep implements OwnersService {
+export class OwnersUpkeep extends BackgroundTask implements OwnersService {
   readonly #context: OwnersUpkeepContext;
   /** Names of the databases that the next look covers. */
   readonly #due = new Set<string>();
@@ -73,11 +73,10 @@ export class OwnersUpkeep implements OwnersService {
   readonly #log: Log;
   /** The members at the last look; undefined while this node does not lead. */
   #members: string | undefined;
-  #work: Promise<void> = Promise.resolve();
-  #cancelNext: () => void = () => {};
-  #isClosed = false;
 
   constructor(context: OwnersUpkeepContext) {
+    const { clock, onDefect } = context;
+    super({ clock, run: () => this.#lookAll(), onFailure: onDefect, pace: { beatMs: lookEveryMs } });
     this.#context = context;
     this.#log = sparingLog(context.log, context.clock);
     this.#stopFollowing = context.databases.follow((name) => {
@@ -85,22 +84,9 @@ export class OwnersUpkeep implements OwnersService {
     });
   }
 
-  start(): void {
-    const { clock, onDefect } = this.#context;
-    this.#cancelNext = atNextBeat(clock, lookEveryMs, () => {
-      this.#work = this.#lookAll()
-        .catch(onDefect)
-        .then(() => {
-          if (!this.#isClosed) this.start();
-        });
-    });
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
     this.#stopFollowing();
-    this.#cancelNext();
-    await this.#work;
+    return super.close();
   }
 
   wanted(): ReadonlyMap<string, number> {
@@ -140,7 +126,7 @@ export class OwnersUpkeep implements OwnersService {
       isHeard: () => (heard ??= this.#context.isHeard()),
     };
     await eachSideBySide(due, changedAtOnce, async (owned) => {
-      if (this.#isClosed) return;
+      if (this.isClosed) return;
       const outcome = await this.#look(owned, look).catch((error: unknown) => this.#failed(owned, error));
       if (outcome === 'again') this.#due.add(owned.name);
     });

@@ -262,9 +262,9 @@ class NodeGroup extends GroupAdministration implements Group {
 
   /** A node without peers needs no other node's answer: it founds its group and leads it at once. */
   async start(): Promise<void> {
-    const firstRound = this.#upkeep.start();
+    this.#upkeep.wake();
     if (this.#home.options.peers.length > 0) return;
-    await firstRound;
+    await this.#upkeep.idle();
     const { members } = this.status();
     if (members.length !== 1 || this.#home.settings.raft.leaderChoice !== 'elected') return;
     if ((await this.#home.desk.promote()) !== 'elected') return;
@@ -382,7 +382,8 @@ class NodeGroup extends GroupAdministration implements Group {
   }
 
   async #close(): Promise<void> {
-    this.#upkeep.stop();
+    // A round that is under way goes on until its next answer, and ignores it.
+    void this.#upkeep.close();
     await this.handOver();
     await this.#home.stop();
   }

@@ -11,7 +11,7 @@
  */
 
 import { messages } from '../../peers/messages.ts';
-import { atNextBeat } from '../../runtime/beat.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { GroupCaller } from './caller.ts';
 import { decideFounding, type GroupRecord, settled } from './founding.ts';
 import type { GroupHome } from './home.ts';
@@ -26,19 +26,24 @@ import { encodeThrough, LogMeter, truncatableThrough } from './truncation.ts';
 /** A resting group has a round every half second, on the beat of the node's other work. */
 const restingFactor = 2.5;
 
-export class GroupUpkeep {
+export class GroupUpkeep extends BackgroundTask {
   readonly #home: GroupHome;
   readonly #caller: GroupCaller;
   readonly #meter = new LogMeter();
   readonly #splits: SplitWatch;
-  #cancel: () => void = () => {};
-  #isStopped = false;
   #lastTrouble = '';
 
   constructor(home: GroupHome, caller: GroupCaller) {
+    const { askMembership, clock, log, self } = home.options;
+    const { retryMs } = home.settings;
+    super({
+      clock,
+      run: () => this.#evaluate(),
+      onFailure: (cause) => this.#report('the group cannot go on yet', cause),
+      pace: () => (home.replica?.isResting ? { beatMs: restingFactor * retryMs } : { afterMs: retryMs }),
+    });
     this.#home = home;
     this.#caller = caller;
-    const { askMembership, clock, log, self } = home.options;
     this.#splits = new SplitWatch({
       self,
       log,
@@ -50,32 +55,6 @@ export class GroupUpkeep {
 
   get split(): Split | undefined {
     return this.#splits.split;
-  }
-
-  /** Resolves after the first round. */
-  start(): Promise<void> {
-    return this.#tryOnce();
-  }
-
-  /** A round that is under way goes on until its next answer, and ignores it. */
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancel();
-  }
-
-  async #tryOnce(): Promise<void> {
-    const { clock } = this.#home.options;
-    try {
-      await this.#evaluate();
-    } catch (cause) {
-      this.#report('the group cannot go on yet', cause);
-    }
-    if (this.#isStopped) return;
-    const { replica, settings } = this.#home;
-    const again = () => void this.#tryOnce();
-    this.#cancel = replica?.isResting
-      ? atNextBeat(clock, restingFactor * settings.retryMs, again)
-      : clock.after(settings.retryMs, again);
   }
 
   async #evaluate(): Promise<void> {
@@ -90,7 +69,7 @@ export class GroupUpkeep {
       this.#home.removal.forget();
       await this.#home.recovered.offer();
     } else if (!record.isJoining) await this.#askWhetherRemoved(record);
-    if (!this.#isStopped) this.#truncate(replica);
+    if (!this.isClosed) this.#truncate(replica);
     await this.#askWhetherSplit(record);
   }
 
@@ -98,7 +77,7 @@ export class GroupUpkeep {
     const { id, options } = this.#home;
     const { names } = this.#caller;
     const answers = await Promise.all(options.peers.map((peer) => this.#caller.hello(peer)));
-    if (this.#isStopped) return;
+    if (this.isClosed) return;
     const hellos = answers.filter((hello) => hello !== undefined);
     this.#splits.greeted(hellos);
     const { mayFound = true } = options;
@@ -165,7 +144,7 @@ export class GroupUpkeep {
   async #askWhetherSplit(record: GroupRecord): Promise<void> {
     const { members } = this.#home.status();
     const isMember = (name: string) => members.some((member) => member.name === name);
-    if (members.length === 0 || this.#isStopped) return;
+    if (members.length === 0 || this.isClosed) return;
     await this.#splits.evaluate(
       record,
       this.#home.options.peers.filter((name) => !isMember(name)),

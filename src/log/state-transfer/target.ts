@@ -17,9 +17,9 @@
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors.ts';
 import { jsonBytes } from '../../peers/peer-json.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { AppliedLog } from '../catalog/applied-log.ts';
@@ -68,52 +68,45 @@ const retryMs = 250;
 /** After so many attempts the target waits until the core asks again. */
 const attemptsMax = 40;
 
-export class StateTarget {
+export class StateTarget extends BackgroundTask {
   readonly #context: StateTargetContext;
-  readonly #pauses = new Timers();
   #need: StateNeed | undefined;
-  #running: Promise<void> | undefined;
-  #isClosed = false;
   #abandonQuestion: () => void = () => {};
 
   constructor(context: StateTargetContext) {
+    const onFailure = (err: unknown) =>
+      context.log.error({ err }, 'a defect in fetching the state of the group');
+    super({ clock: context.clock, run: () => this.#run(), onFailure });
     this.#context = context;
   }
 
   /** Fetches a state. A later need replaces one that is not met yet, unless both are the same. */
   need(need: StateNeed): void {
     if (this.#need?.from !== need.from || this.#need.scope !== need.scope) this.#need = need;
-    if (!this.#isClosed) this.#running ??= this.#run();
+    this.wake();
   }
 
-  /** Resolves when no state is being fetched. */
-  async settled(): Promise<void> {
-    await this.#running;
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  override close(): Promise<void> {
+    const closing = super.close();
     this.#abandonQuestion();
-    this.#pauses.fireAll();
-    await this.#running;
+    return closing;
   }
 
   async #run(): Promise<void> {
-    const { clock, log } = this.#context;
+    const { log } = this.#context;
     for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
       const need = this.#need;
-      if (need === undefined || this.#isClosed) break;
+      if (need === undefined || this.isClosed) break;
       try {
         await this.#fetch(need);
         // If this state was not enough, the core asks again.
         this.#need = undefined;
       } catch (cause) {
         log.warn({ err: cause, from: need.from, attempt }, 'the state of the group could not be fetched');
-        if (!this.#isClosed) await this.#pauses.pause(clock, retryMs);
+        await this.pause(retryMs);
       }
     }
     this.#need = undefined;
-    this.#running = undefined;
   }
 
   /** A repair holds entries up until the whole state is here, so that few of them meet damaged data. */
@@ -228,7 +221,7 @@ export class StateTarget {
   #ask(peer: string, request: StateRequest, timeoutMs: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const closing = failure('service_unavailable', 'The node is closing.');
-      if (this.#isClosed) return reject(closing);
+      if (this.isClosed) return reject(closing);
       this.#abandonQuestion = () => reject(closing);
       // The copy lets the rest of the received buffer be freed, and does not change with it.
       const answer = this.#context.request(peer, jsonBytes(request), timeoutMs);

@@ -86,7 +86,7 @@ export async function transfer(options: TransferOptions): Promise<Transferred> {
     },
   });
   target.need({ from: 'n1', atLeast: options.atLeast ?? from.catalog.appliedIndex(), scope });
-  await target.settled();
+  await target.idle();
   await target.close();
   await source.close();
   return done;

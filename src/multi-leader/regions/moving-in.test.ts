@@ -31,7 +31,7 @@ test('documents of a deleted database do not move into a new one of its name', a
     onDefect: () => {},
   });
   movingIn.start();
-  movingIn.close();
+  await movingIn.close();
   expect(moved).toEqual([{ kind: 'local', name: 'notes-local-2' }]);
 });
 

@@ -7,6 +7,7 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
+import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sparingLog } from '../../runtime/sparing-log.ts';
@@ -31,50 +32,39 @@ export interface MovingInContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class MovingIn {
+export class MovingIn extends BackgroundTask {
   readonly #context: MovingInContext;
   /** The replicas that are moving or being deleted, with their jobs. */
   readonly #jobs = new Map<string, string | undefined>();
   /** For each replica that has not moved, when it is tried again. */
   readonly #retryAt = new Map<string, number>();
-  #cancel: () => void = () => {};
-  #isStopped = false;
 
   constructor(context: MovingInContext) {
+    const { clock, onDefect } = context;
+    super({ clock, run: () => this.#look(), onFailure: onDefect, pace: { afterMs: lookMs } });
     this.#context = { ...context, log: sparingLog(context.log, context.clock) };
   }
 
-  start(): void {
+  override start(): void {
     const { databases, moving } = this.#context;
     // Clients wait for the move, so it begins as soon as a replica is set aside.
     databases.follow((name) => {
       if (databases.replication(name).reference !== undefined) this.#endMovesInto(name);
-      else if (moving.targetOf(name) !== undefined) this.#lookAfter(0);
+      else if (moving.targetOf(name) !== undefined) this.wakeSoon();
     });
-    this.#look();
+    this.wake();
   }
 
-  close(): void {
-    this.#isStopped = true;
-    this.#cancel();
-  }
-
-  #lookAfter(delayMs: number): void {
-    this.#cancel();
-    if (!this.#isStopped) this.#cancel = this.#context.clock.after(delayMs, () => this.#look());
-  }
-
-  #look(): void {
+  #look(): NextRun | undefined {
     const { clock, databases, moving, onDefect, scheduler } = this.#context;
-    this.#lookAfter(databases.isExchanging ? exchangeMs : lookMs);
-    if (databases.isExchanging) return;
+    if (databases.isExchanging) return { afterMs: exchangeMs };
     for (const name of moving.names()) {
-      if (this.#jobs.size >= movedAtOnce) return;
+      if (this.#jobs.size >= movedAtOnce) break;
       const into = moving.targetOf(name);
       const isEarly = clock.monotonic() < (this.#retryAt.get(name) ?? 0);
       if (into === undefined || isEarly || this.#jobs.has(name)) continue;
       const finish = (work: Promise<void>) =>
-        void work.finally(() => this.#jobs.delete(name)).then(() => this.#lookAfter(0), onDefect);
+        void work.finally(() => this.#jobs.delete(name)).then(() => this.wakeSoon(), onDefect);
       // A node that had an empty disk has one empty replica for each database.
       if (databases.get(name).place === 0) {
         this.#jobs.set(name, undefined);
@@ -85,6 +75,7 @@ export class MovingIn {
       this.#jobs.set(name, scheduler.jobIdOf(request));
       scheduler.add(request, { kind: 'request' }, (end) => finish(this.#ended(name, into, end)));
     }
+    return undefined;
   }
 
   /** A replication knows its target by name, and would go on into a new database that has the name. */
@@ -98,7 +89,7 @@ export class MovingIn {
 
   async #ended(name: string, into: string, { outcome, report }: JobEnd): Promise<void> {
     const { clock, databases, log, moving } = this.#context;
-    if (this.#isStopped || outcome.kind === 'stopped' || moving.targetOf(name) === undefined) return;
+    if (this.isClosed || outcome.kind === 'stopped' || moving.targetOf(name) === undefined) return;
     const refused = report?.history[0]?.doc_write_failures ?? 0;
     if (outcome.kind === 'completed') moving.offered(name);
     if (outcome.kind === 'completed' && refused === 0) {

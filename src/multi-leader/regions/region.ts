@@ -327,7 +327,7 @@ export class Region implements RegionServices {
 
   /** Begins to ask the other nodes. */
   start(): void {
-    if (this.#context.transport.takesPeers) this.#standings.start();
+    if (this.#context.transport.takesPeers) this.#standings.wake();
   }
 
   handOver(): Promise<void> {
@@ -336,7 +336,7 @@ export class Region implements RegionServices {
 
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#standings.stop();
+    await this.#standings.close();
     this.#membership?.stopListening();
     await this.#replicated.close();
   }

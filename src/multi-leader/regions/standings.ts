@@ -6,7 +6,7 @@ import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { askPeer, jsonBytes, objectIn } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { atNextBeat } from '../../runtime/beat.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStanding } from '../core/regions.ts';
 
@@ -27,7 +27,7 @@ export interface StandingsContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class Standings {
+export class Standings extends BackgroundTask {
   readonly #context: StandingsContext;
   /** The last answer of each node. */
   readonly #known = new Map<string, RegionStanding>();
@@ -35,11 +35,10 @@ export class Standings {
   #present: ReadonlySet<string> = new Set();
   /** When each node that does not answer was first asked in vain, by the monotonic clock. */
   #silentSince: ReadonlyMap<string, number> = new Map();
-  #cancel: () => void = () => {};
-  #round: Promise<void> = Promise.resolve();
-  #isStopped = false;
 
   constructor(context: StandingsContext) {
+    const { clock, onDefect } = context;
+    super({ clock, run: () => this.#askAll(), onFailure: onDefect, pace: { beatMs: askMs } });
     this.#context = context;
     context.inbox.answer(messages.regionStanding, (_, bytes) => this.#serve(bytes));
   }
@@ -57,21 +56,6 @@ export class Standings {
   silentMs(name: string): number {
     const since = this.#silentSince.get(name);
     return since === undefined ? 0 : this.#context.clock.monotonic() - since;
-  }
-
-  start(): void {
-    this.#round = this.#askAll()
-      .catch(this.#context.onDefect)
-      .then(() => {
-        if (this.#isStopped) return;
-        this.#cancel = atNextBeat(this.#context.clock, askMs, () => this.start());
-      });
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    this.#cancel();
-    await this.#round;
   }
 
   #serve(bytes: Uint8Array): Uint8Array {
@@ -107,7 +91,7 @@ export class Standings {
     this.#present = present;
     const silent = this.#context.peers().filter(({ name }) => !present.has(name));
     this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? askedAt]));
-    if (!this.#isStopped) await this.#context.onRound();
+    if (!this.isClosed) await this.#context.onRound();
   }
 
   /** Undefined: the peer does not answer. */
