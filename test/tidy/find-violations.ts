@@ -1,3 +1,4 @@
+import { oneKindOfTask } from './background-rules.ts';
 import { codesNotWords, honestTests, purity, strategiesByTrait } from './code-rules.ts';
 import { importDirection, noNodeModules, packagesStayHome } from './import-rules.ts';
 import {
@@ -19,6 +20,7 @@ export const rules: readonly Rule[] = [
   packagesStayHome,
   documentedNode,
   purity,
+  oneKindOfTask,
   honestTests,
   strategiesByTrait,
   codesNotWords,
