@@ -1,16 +1,19 @@
-/** The law of the rule `text`, in random stories. `TERCET_TEXT_RUNS=200` tries more of them. */
+/** The law of the rule `text`, in random stories. `TERCET_TEXT_RUNS=200` tries more of them, and `TERCET_SEED` others. */
 
+import { randomInt } from 'node:crypto';
 import { beforeEach, expect, it, vi } from 'vitest';
 import { TextStory, type Writer } from './text-story.ts';
 
 const seeds = Number(process.env.TERCET_TEXT_RUNS ?? 6);
+const { TERCET_SEED = '0' } = process.env;
+const firstSeed = TERCET_SEED === 'new' ? randomInt(2 ** 30) : Number(TERCET_SEED);
 const timeout = 30_000 + seeds * 2_000;
 
 // An editor signs its edits with the time, which would give each run of a seed other revision ids.
 beforeEach(() => void vi.spyOn(Date, 'now').mockReturnValue(1_700_000_000_000));
 
 function* stories(writers: readonly Writer[]) {
-  for (let seed = 0; seed < seeds; seed++) {
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const story = new TextStory(seed, { writers });
     const end = story.play();
     expect(story.wrong, `seed ${seed}`).toEqual([]);

@@ -5,8 +5,6 @@ import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 import { Replica } from './test-replicas.ts';
 
 const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
-/** The long variant tries new stories each time. */
-const seed = process.env.TERCET_MERGE_SEEDS === undefined ? 1 : Date.now();
 /** Shrinking a story takes a quarter of an hour, in which the run seems to hang. */
 const endOnFailure = true;
 
@@ -205,33 +203,31 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
   for (const { replica } of nodes) expect(replica.live).toEqual(nodes[0]!.replica.live);
 }
 
+/** A story that reaches a limit of the manual is discarded, and another one is drawn. Many of these would leave the law untested. */
+function tellAll(all: fc.Arbitrary<Story>, count: number, revisionsLimit?: number): void {
+  let drawn = 0;
+  const property = fc.property(all, (story) => {
+    drawn += 1;
+    tell(story, revisionsLimit);
+  });
+  fc.assert(property, { numRuns: count, endOnFailure });
+  console.info(`${drawn - count} of ${drawn} stories were discarded at a limit of the manual`);
+}
+
 it('gives each member the values of the writes that no other write of it had seen, however replicas copy, merge and compact', () => {
-  fc.assert(
-    fc.property(stories({}), (story) => tell(story)),
-    { numRuns, seed, endOnFailure },
-  );
+  tellAll(stories({}), numRuns);
 }, 600_000);
 
 it('does so with PouchDB among the writers, also after the revision that it edits was compacted', () => {
-  fc.assert(
-    fc.property(stories({ pouch: 4, pouchPulls: 1, compact: 5 }), (story) => tell(story)),
-    { numRuns, seed, endOnFailure },
-  );
+  tellAll(stories({ pouch: 4, pouchPulls: 1, compact: 5 }), numRuns);
 }, 600_000);
 
 it('does so where people keep writing the same few values', () => {
-  const crowded = stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2]));
-  fc.assert(
-    fc.property(crowded, (story) => tell(story)),
-    { numRuns: numRuns * 3, seed, endOnFailure },
-  );
+  tellAll(stories({ pouch: 4, pouchPulls: 1 }, changes(['a', 'c'], [0, 1, 2])), numRuns * 3);
 }, 600_000);
 
 it('does so for replicas that were away for longer than the history is kept', () => {
-  fc.assert(
-    fc.property(stories({ many: 1 }), (story) => tell(story, 10)),
-    { numRuns: numRuns / 5, seed, endOnFailure },
-  );
+  tellAll(stories({ many: 1 }), Math.ceil(numRuns / 5), 10);
 }, 600_000);
 
 it('comes to rest and loses no last write where marks are dropped on the way, as between two clusters', () => {
@@ -271,5 +267,5 @@ it('comes to rest and loses no last write where marks are dropped on the way, as
       expect(items.filter((item) => !kept.includes(item))).toEqual([]);
     },
   );
-  fc.assert(property, { numRuns, seed, endOnFailure });
+  fc.assert(property, { numRuns, endOnFailure });
 }, 600_000);
