@@ -171,7 +171,7 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     leader: async (waitMs) => {
       if (!time.isSkipping) return waitForLeader(group, onLeaderChange, waitMs);
       // A request that knows a leader keeps the time for a few attempts.
-      time.skippedMs += group.place.kind === 'none' ? waitMs : Math.min(waitMs, 2_000);
+      time.skippedMs += group.place.kind === 'none' ? waitMs : 1_000;
       return group.place;
     },
     onLeaderChange,

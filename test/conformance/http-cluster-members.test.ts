@@ -73,7 +73,9 @@ describe('changes of the members', () => {
 
   it('wait for a leader, and then say that nothing was done', async () => {
     follower.group.place = { kind: 'none' };
-    const { status, json, headers } = await follower.app.request('DELETE', '/_cluster/nodes/n4');
+    const { status, json, headers } = await follower.outwait(() =>
+      follower.app.request('DELETE', '/_cluster/nodes/n4'),
+    );
     expect([status, json.error, headers.get('tercet-write')]).toEqual([503, 'no_leader', 'did_not_happen']);
   });
 

@@ -18,7 +18,9 @@ afterAll(async () => {
 it('a bulk write that fails behind its _local documents is not taken for one that was not begun', async () => {
   node.group.refusal = failure('not_leader');
   const post = async (...docs: object[]) => {
-    const { status, headers } = await node.app.request('POST', '/ledger/_bulk_docs', { docs });
+    const { status, headers } = await node.outwait(() =>
+      node.app.request('POST', '/ledger/_bulk_docs', { docs }),
+    );
     return [status, headers.get('tercet-write'), headers.has('tercet-leader')];
   };
   expect(await post({ _id: 'x' })).toEqual([503, 'did_not_happen', true]);
