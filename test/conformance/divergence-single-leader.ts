@@ -108,9 +108,13 @@ export function singleLeaderChecks({
       const peers = { n1: 'http://127.0.0.1:1', n2: 'http://127.0.0.1:2' };
       const alone = await openAlone({ name: 'n1', peers });
       try {
-        const answer = await fetch(`${alone.url}/ledger?strategy=single-leader`, { method: 'PUT' });
+        // Each of the two waits five seconds for a leader.
+        const [answer, unheard] = await Promise.all([
+          fetch(`${alone.url}/ledger?strategy=single-leader`, { method: 'PUT' }),
+          fetch(`${alone.url}/unheard`),
+        ]);
         expect([answer.status, await answer.json()]).toMatchObject([503, { error: 'no_leader' }]);
-        expect((await fetch(`${alone.url}/unheard`)).status).toBe(503);
+        expect(unheard.status).toBe(503);
       } finally {
         await alone.close();
       }

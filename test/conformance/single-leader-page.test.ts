@@ -205,10 +205,14 @@ it('a minority takes no writes, reads what it has where asked to, and goes on by
   await stop(followers[1]!);
   await stop(leader);
   await eventually(async () => (await ask(left, 'GET', '/_cluster')).json.leader === null, 'nobody leads');
-  const refused = await ask(left, 'POST', '/ledger', {});
+  // Each of the two waits five seconds for a leader.
+  const [refused, unread] = await Promise.all([
+    ask(left, 'POST', '/ledger', {}),
+    ask(left, 'GET', '/ledger/e1'),
+  ]);
   expect([refused.status, refused.json.error]).toEqual([503, 'no_leader']);
   expect(refused.headers.get('tercet-write')).toBe('did_not_happen');
-  expect((await ask(left, 'GET', '/ledger/e1')).json.error).toBe('consistency_unavailable');
+  expect(unread.json.error).toBe('consistency_unavailable');
   const eventual = await ask(left, 'GET', '/ledger/e1?consistency=eventual');
   expect([eventual.status, eventual.json.amount]).toEqual([200, 5]);
   expect((await ask(left, 'GET', '/readyz')).status).toBe(503);

@@ -15,6 +15,7 @@ import {
   closeMembers,
   followersOf,
   leaderOf,
+  quick,
   startMember,
   startMembers,
   type TestMember,
@@ -202,7 +203,12 @@ describe('a member of a running group', () => {
   });
 
   it('that only lost the majority is told by another one that it belongs', async () => {
-    const members = await startMembers('n1', 'n2', 'n3', 'n4');
+    const names = ['n1', 'n2', 'n3', 'n4'];
+    // The read waits in vain for ten rounds of questions.
+    const settings = { readMsMax: 10 * quick.askRemovalMs };
+    const members = await Promise.all(
+      names.map((name) => startMember({ name, peers: names.filter((peer) => peer !== name), settings })),
+    );
     const leader = await leaderOf(members);
     const [follower, other, silent] = followersOf(members, leader) as [TestMember, TestMember, TestMember];
     await Promise.all([leader.close(), silent.close()]);
