@@ -5,23 +5,26 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
  * ran before, and otherwise goes by the size of a file, which says little here.
  */
 const longest = [
-  'test/end-to-end/dev.test.ts',
-  'test/scenarios/simulation',
   'test/package.test.ts',
+  'test/scenarios/simulation',
   'test/client/suite.test.ts',
   'test/client/browser.test.ts',
   'test/apps/',
+  // It needs the sample and the apps. Beside the first files, it would build both a second time.
+  'test/end-to-end/dev.test.ts',
+  'test/end-to-end/rolling-upgrade.test.ts',
   'test/console/',
   'test/device/',
   'test/end-to-end/',
   'test/client/',
   'src/indexes/indexes.test.ts',
-  'src/multi-leader/regions/region.test.ts',
+  'src/document/merge/merge-law.test.ts',
+  'src/functions/node-functions.test.ts',
   'test/scenarios/',
   'test/conformance/',
   'src/log/',
   'src/database/',
-  'simulation/jobs.test.ts',
+  'simulation/',
 ];
 
 export class LongestFirst extends BaseSequencer {
