@@ -167,11 +167,11 @@ test('a write that is on its way to the disk at the closing is copied too', asyn
   gate.beginWrite();
   const change = vi.fn(async () => {});
   const removal = remove(change);
-  await vi.waitFor(() => expect(gate.isClosed).toBe(true));
+  await expect.poll(() => gate.isClosed).toBe(true);
   written.changes += 1;
   gate.endWrite();
   onQuestion.mockClear();
-  await vi.waitFor(() => expect(onQuestion.mock.calls.length).toBeGreaterThan(1));
+  await expect.poll(() => onQuestion.mock.calls.length).toBeGreaterThan(1);
   expect(change).not.toHaveBeenCalled();
   Object.assign(copies, { n2: 9_001, n3: 9_001 });
   expect(await removal).toBe('copied');

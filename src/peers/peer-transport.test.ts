@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
+import { TestClock } from '../runtime/test-clock.ts';
 import { PeerRefusal } from './peer-acceptor.ts';
 import { PeerRequestError } from './peer-link.ts';
 import {
@@ -153,10 +154,12 @@ test('a node dials at once when a peer that it waits for shows up', async () => 
 });
 
 test('a request that nobody answers in time may have been done', async () => {
-  const { n1, begun, release } = await startHeld();
+  const clock = new TestClock();
+  const { n1, begun, release } = await startHeld(clock);
   const asked = failureOf(n1.transport.request('n2', 16, bytesOf('slow'), { timeoutMs: 50 }));
+  await until(() => expect(begun).toEqual(['slow']));
+  clock.pass(50);
   expect(await asked).toMatchObject({ kind: 'timed_out', delivery: 'unknown' });
-  expect(begun).toEqual(['slow']);
   release();
   expect(Buffer.from(await n1.transport.request('n2', 16, bytesOf('next'), soon)).toString()).toBe('next');
 });

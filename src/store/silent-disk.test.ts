@@ -3,6 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, expect, test, vi } from 'vitest';
 import { openLevelStore } from './level-store.ts';
@@ -11,6 +12,7 @@ import type { Store } from './store.ts';
 const directories: string[] = [];
 afterEach(async () => {
   vi.restoreAllMocks();
+  vi.useRealTimers();
   await Promise.all(directories.splice(0).map((directory) => rm(directory, { recursive: true })));
 });
 
@@ -54,13 +56,17 @@ test.each([
 ])('%s', async (_, behindIt) => {
   const directory = await mkdtemp(join(tmpdir(), 'tercet-silent-'));
   directories.push(directory);
+  // The store counts a silence in beats of an interval. The real disk must not be taken for silent when it is slow.
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   const store = await openLevelStore(directory, { createdBy: '0.0.0', silenceMsMax: 250 });
   await store.commit(put('old'));
   const answer = holdNextWrite(behindIt);
   const another = { kind: 'put', key: Uint8Array.of(1, 1), value: Buffer.from('added') } as const;
-  await expect(store.commit([...put('new'), another])).rejects.toMatchObject({
-    code: 'write_outcome_unknown',
-  });
+  const timers = vi.getTimerCount();
+  const writing = store.commit([...put('new'), another]);
+  while (vi.getTimerCount() === timers) await setImmediate();
+  vi.advanceTimersByTime(250);
+  await expect(writing).rejects.toMatchObject({ code: 'write_outcome_unknown' });
   await answer();
   expect(await readIn(store)).toEqual(['old', 'old']);
   await expect.poll(() => store.health().kind).toBe('writable');

@@ -67,7 +67,7 @@ it('does the jobs of a tenant that cannot wait in place, while the thread is bus
   const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
   const run = (tenant: Tenant) => runJob({ tenant, name: 'showDifferences', read });
   const [slow, waiting] = [run('user:a'), run('user:b')];
-  await vi.waitUntil(() => asking.mock.calls.length > 0);
+  await expect.poll(() => asking.mock.calls.length).toBeGreaterThan(0);
   await withoutWaiting('user:b', async () => {
     expect(await Promise.all([waiting, run('user:b')])).toEqual(Array(2).fill('{"differences":[]}'));
   });

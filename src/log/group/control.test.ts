@@ -90,8 +90,10 @@ describe('members of a group', () => {
     const { leader, follower, other } = await startThree();
     expect(await other.group.removeMember(follower.name)).toBe('committed');
     follower.setCut(true);
+    const asking = vi.spyOn(leader.node.transport, 'request');
     const added = leader.group.addMember({ name: follower.name, kind: 'learner' });
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    const lost = () => asking.mock.settledResults.filter(({ type }) => type === 'rejected');
+    await until(() => expect(lost().length).toBeGreaterThan(2));
     follower.setCut(false);
     expect(await added).toBe('committed');
   });

@@ -117,7 +117,7 @@ describe('a copy of a replica that is being written', () => {
       return base.inbox;
     }, ['answer_lost']);
     const copy = new LiveCopy({ ...reader, databases }, replicaAt(base));
-    await vi.waitUntil(() => copy.catchUp());
+    await expect.poll(() => copy.catchUp()).toBe(true);
     expect(copy.standing().counters?.documents).toBe(1);
     await copy.abandon();
     base.source.close();
@@ -137,7 +137,7 @@ describe('a copy of a replica that is being written', () => {
       hindrance: expect.stringMatching(/^cannot copy from n1/),
     });
     isFull = false;
-    await vi.waitUntil(() => copy.catchUp());
+    await expect.poll(() => copy.catchUp()).toBe(true);
     expect(await recordsIn(store, copy.standing().number!)).toEqual(await recordsOf(base));
     await copy.abandon();
     base.source.close();
