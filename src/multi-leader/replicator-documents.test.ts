@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Databases } from '../database/databases.ts';
 import { openTestDatabases, write } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
@@ -54,13 +54,7 @@ afterEach(async () => {
   expect(defects).toEqual([]);
 });
 
-async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 5_000;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error('not within 5 s');
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 5_000, interval: 5 });
 
 function stateWritten(): unknown {
   const found = databases.get('_replicator').read('copy');

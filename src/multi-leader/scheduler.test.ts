@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { closedUrl } from '../../test/ports.ts';
 import type { Databases } from '../database/databases.ts';
 import { openTestDatabases, write } from '../database/test-database.ts';
@@ -75,13 +75,7 @@ function add(source: string, target: string): string {
   return scheduler.add(request(source, target), { kind: 'request' }, () => undefined).id;
 }
 
-async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 5_000;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error('not within 5 s');
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 5_000, interval: 5 });
 
 const stateOf = (id: string) => scheduler.find(id)?.state;
 

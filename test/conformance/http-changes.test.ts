@@ -227,15 +227,10 @@ test('server-sent events carry ids to go on from', async () => {
   expect(more).not.toContain('"id":"a"');
 });
 
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 10_000;
-  while (!(await condition())) expect(performance.now()).toBeLessThan(deadline);
-}
-
 const liveFeeds = async () => (await app.request('GET', '/_node/_local/_system')).json.feeds;
 
 test('a reader that goes away frees its feed', async () => {
-  await until(async () => (await liveFeeds()) === 0);
+  await expect.poll(liveFeeds, { timeout: 10_000 }).toBe(0);
   const sockets = await Promise.all(
     Array.from({ length: 20 }, () => {
       return new Promise<Socket>((resolve) => {
@@ -248,13 +243,13 @@ test('a reader that goes away frees its feed', async () => {
   );
   expect(await liveFeeds()).toBe(20);
   for (const socket of sockets) socket.destroy();
-  await until(async () => (await liveFeeds()) === 0);
+  await expect.poll(liveFeeds, { timeout: 10_000 }).toBe(0);
 });
 
 test('a feed ends when its database is deleted', async () => {
   const feed = await openFeed('?feed=continuous&since=now&heartbeat=true');
   await app.request('DELETE', db);
-  await until(async () => (await liveFeeds()) === 0);
+  await expect.poll(liveFeeds, { timeout: 10_000 }).toBe(0);
   await expect(feed.until(/never/)).rejects.toThrow();
 });
 

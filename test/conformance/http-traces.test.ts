@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import type { Trace, TraceEvent } from '../../src/traces/core/trace.ts';
-import { waitUntil } from '../end-to-end/harness.ts';
 import { ask } from '../end-to-end/single-leader-cluster.ts';
+import { waitUntil } from '../waiting.ts';
 
 const admins = { anna: 'secret' };
 const asAdmin = { authorization: `Basic ${btoa('anna:secret')}` };

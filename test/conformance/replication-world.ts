@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { waitUntil } from '../waiting.ts';
 
 export interface Reply {
   readonly status: number;
@@ -35,13 +36,9 @@ export async function ok(url: string, method: string, path: string, body?: unkno
   return reply.body;
 }
 
-/** Asks until the condition holds. */
+/** Waits for nodes in this process, which need no time to start. */
 export async function eventually(condition: () => Promise<boolean>, what: string): Promise<void> {
-  const deadline = Date.now() + 15_000;
-  while (!(await condition())) {
-    if (Date.now() > deadline) throw new Error(`not within 15 s: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
+  await waitUntil(what, condition, 15_000);
 }
 
 /**

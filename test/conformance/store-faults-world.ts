@@ -5,7 +5,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { builtDirectory } from '../end-to-end/build.ts';
 
@@ -13,15 +12,6 @@ const run = promisify(execFile);
 
 export function temporaryDirectory(): Promise<string> {
   return mkdtemp(join(tmpdir(), 'tercet-store-'));
-}
-
-/** Polls until the condition holds. */
-export async function until(what: string, condition: () => boolean, deadlineMs = 20_000): Promise<void> {
-  const deadline = performance.now() + deadlineMs;
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`waited in vain until ${what}`);
-    await sleep(10);
-  }
 }
 
 export interface SmallDisk {

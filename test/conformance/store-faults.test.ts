@@ -6,13 +6,13 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TercetError } from '../../src/errors.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
 import type { Store } from '../../src/store/store.ts';
+import { waitUntil } from '../waiting.ts';
 import { batchOf, presenceOf } from './store-faults-batches.ts';
 import {
   buildFailingDisk,
   mountSmallDisk,
   startWriter,
   temporaryDirectory,
-  until,
   type Writer,
 } from './store-faults-world.ts';
 
@@ -42,7 +42,7 @@ describe('a full disk', () => {
       expect(presences(store, answers.done)).toEqual(['whole']);
 
       await truncate(ballast, 0);
-      await until('the store is writable', () => store.health().kind === 'writable');
+      await waitUntil('the store is writable', () => store.health().kind === 'writable');
       expect(presences(store, answers.done)).toEqual(['whole']);
       await store.commit(batchOf(100_000));
       await store.close();
@@ -63,7 +63,7 @@ describe('a full disk', () => {
       const ballast = join(disk.path, 'ballast');
       await writeFile(ballast, Buffer.alloc(8_000_000, 1));
       const writer = startWriter(join(disk.path, 'data'));
-      await until('writes are refused', () => writer.failed.size >= 3);
+      await waitUntil('writes are refused', () => writer.failed.size >= 3);
       await writer.kill();
       await truncate(ballast, 0);
       await expectKept(writer, join(disk.path, 'data'));
@@ -99,13 +99,13 @@ describe('a disk whose fsync fails', () => {
     const disk = await buildFailingDisk(directory);
     if (typeof disk === 'string') return context.skip(disk);
     const writer = startWriter(join(directory, 'data'), disk.environment);
-    await until('some commits are done', () => writer.done.size >= 5);
+    await waitUntil('some commits are done', () => writer.done.size >= 5);
     await disk.fail(['fdatasync']);
-    await until('writes are refused', () => writer.failed.size >= 3);
+    await waitUntil('writes are refused', () => writer.failed.size >= 3);
     expect(new Set(writer.failed.values())).toEqual(new Set(['disk_failure']));
     await disk.heal();
     const before = writer.done.size;
-    await until('the store is writable again', () => writer.done.size > before + 5);
+    await waitUntil('the store is writable again', () => writer.done.size > before + 5);
     await writer.kill();
     await expectKept(writer, join(directory, 'data'));
   });
@@ -114,16 +114,16 @@ describe('a disk whose fsync fails', () => {
     const disk = await buildFailingDisk(directory);
     if (typeof disk === 'string') return context.skip(disk);
     const writer = startWriter(join(directory, 'data'), disk.environment);
-    await until('some commits are done', () => writer.done.size >= 5);
+    await waitUntil('some commits are done', () => writer.done.size >= 5);
     await disk.fail(['fdatasync', 'fsync']);
-    await until('writes are refused', () => writer.failed.size >= 3);
+    await waitUntil('writes are refused', () => writer.failed.size >= 3);
     const [first, ...later] = writer.failed.values();
     expect(first).toBe('write_outcome_unknown');
     // What came behind the failed write never reached the disk.
     expect(new Set(later)).toEqual(new Set(['disk_failure']));
     await disk.heal();
     const before = writer.done.size;
-    await until('the store is writable again', () => writer.done.size > before + 5);
+    await waitUntil('the store is writable again', () => writer.done.size > before + 5);
     await writer.kill();
     await expectKept(writer, join(directory, 'data'));
   });
@@ -134,15 +134,15 @@ describe('a disk whose fsync never returns', () => {
     const disk = await buildFailingDisk(directory);
     if (typeof disk === 'string') return context.skip(disk);
     const writer = startWriter(join(directory, 'data'), disk.environment);
-    await until('some commits are done', () => writer.done.size >= 5);
+    await waitUntil('some commits are done', () => writer.done.size >= 5);
     await disk.fail(['hang']);
-    await until('writes are refused', () => writer.failed.size >= 3);
+    await waitUntil('writes are refused', () => writer.failed.size >= 3);
     const [first, ...later] = writer.failed.values();
     expect(first).toBe('write_outcome_unknown');
     expect(new Set(later)).toEqual(new Set(['disk_failure']));
     await disk.heal();
     const before = writer.done.size;
-    await until('the store is writable again', () => writer.done.size > before + 5);
+    await waitUntil('the store is writable again', () => writer.done.size > before + 5);
     await writer.kill();
     await expectKept(writer, join(directory, 'data'));
   });
@@ -151,9 +151,9 @@ describe('a disk whose fsync never returns', () => {
     const disk = await buildFailingDisk(directory);
     if (typeof disk === 'string') return context.skip(disk);
     const writer = startWriter(join(directory, 'data'), disk.environment);
-    await until('some commits are done', () => writer.done.size >= 5);
+    await waitUntil('some commits are done', () => writer.done.size >= 5);
     await disk.fail(['hang']);
-    await until('writes are refused', () => writer.failed.size >= 3);
+    await waitUntil('writes are refused', () => writer.failed.size >= 3);
     await writer.kill();
     await expectKept(writer, join(directory, 'data'));
   });
@@ -162,7 +162,7 @@ describe('a disk whose fsync never returns', () => {
 describe('a killed process', () => {
   test.each([1, 40, 150])('loses no acknowledged commit when killed after %i of them', async (count) => {
     const writer = startWriter(directory);
-    await until('enough commits are done', () => writer.done.size >= count);
+    await waitUntil('enough commits are done', () => writer.done.size >= count);
     await writer.kill();
     await expectKept(writer, directory);
   });

@@ -4,7 +4,8 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const harness = openHarness();

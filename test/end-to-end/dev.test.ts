@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { consecutivePorts } from '../ports.ts';
-import { openHarness, type TestProcess, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestProcess } from './harness.ts';
 import { makeExamples, makeSample } from './sample.ts';
 
 const runFile = promisify(execFile);

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { letters } from './incompressible.ts';
 import { agreedLeader, createLedger, missingOn, untilStatus } from './single-leader-cluster.ts';
 

@@ -1,8 +1,9 @@
 /** A cluster that grew under the release 0.4.0, and kept one copy of a leaderless database, gets the others when an upgraded node leads. */
 
 import { afterEach, expect, test } from 'vitest';
+import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const harness = openHarness();

@@ -19,6 +19,7 @@ import { join } from 'node:path';
 import { trusting } from '../../src/runtime/certificates.ts';
 import { trustingFetch } from '../../src/runtime/trusting-fetch.ts';
 import { freePorts } from '../ports.ts';
+import { waitUntil } from '../waiting.ts';
 import { builtMain } from './build.ts';
 
 /** What runs the program in place of this Node, with its arguments. */
@@ -89,8 +90,6 @@ export interface TestProcess {
   /** Resolves with the exit code, or null after a signal. */
   readonly exited: Promise<number | null>;
 }
-
-const readyDeadlineMs = 20_000;
 
 export function openHarness(): Harness {
   const processes = new Set<TestProcess>();
@@ -241,29 +240,6 @@ async function waitUntilReady({
   }).catch((error: unknown) => {
     throw new Error(`${String(error)}\n${started.output()}`);
   });
-}
-
-const pollMsMin = 10;
-const pollMsMax = 100;
-
-/**
- * Polls until `condition` gives something other than false or undefined, and returns it; fails after the deadline. The longer
- * it has waited the more rarely it asks, so that asking does not slow down the nodes that it waits for.
- */
-export async function waitUntil<T>(
-  what: string,
-  condition: () => T | undefined | false | Promise<T | undefined | false>,
-  deadlineMs = readyDeadlineMs,
-): Promise<T> {
-  const begunAt = performance.now();
-  for (;;) {
-    const result = await condition();
-    if (result !== false && result !== undefined) return result;
-    const waitedMs = performance.now() - begunAt;
-    if (waitedMs > deadlineMs) throw new Error(`waited ${deadlineMs} ms in vain until ${what}`);
-    const pauseMs = Math.min(Math.max(waitedMs / 10, pollMsMin), pollMsMax);
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
-  }
 }
 
 function withoutTercet(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {

@@ -1,7 +1,8 @@
 /** One user sends the requests that would take longest in one step, to three nodes with a heap of 512 MB. */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { holdMsMax, type MainThreadProbe, openMainThreadProbe, probeMissing } from './main-thread.ts';
 
 const harness = openHarness();

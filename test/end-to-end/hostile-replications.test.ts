@@ -2,8 +2,9 @@
 
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
+import { waitUntil } from '../waiting.ts';
 import { allBehaviours, type Behaviour, type EvilServer, startEvilServer } from './evil-server.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { type Neighbour, startNeighbour } from './neighbour.ts';
 import { figuresMissing, openSockets, peakResidentBytes, residentBytes } from './process-figures.ts';
 import { jsonRequest, sendRaw } from './raw-http.ts';

@@ -1,7 +1,8 @@
 /** Clients that send again what was not answered, with the same Idempotency-Key, while leaders die under them. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, branchesOn, createLedger, type Reply } from './single-leader-cluster.ts';
 
 const clients = 6;

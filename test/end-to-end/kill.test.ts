@@ -1,7 +1,8 @@
 /** `kill -9` of each node of three in turn, in the middle of a load: nothing that was answered may be lost anywhere. */
 
 import { afterAll, expect, test } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 
 const harness = openHarness();

@@ -6,7 +6,8 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { limits } from '../../src/config.ts';
-import { openHarness, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const harness = openHarness();

@@ -2,8 +2,9 @@
 
 import { afterAll, expect, test, vi } from 'vitest';
 import { freePorts } from '../ports.ts';
+import { waitUntil } from '../waiting.ts';
 import { builtMain, releasedMain } from './build.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createLedger, untilStatus } from './single-leader-cluster.ts';
 
 const harness = openHarness();

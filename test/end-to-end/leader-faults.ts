@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
-import { type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import type { TestNode } from './harness.ts';
 import {
   agreedLeader,
   branchesOn,

@@ -1,7 +1,8 @@
 /** What tests of leaderless databases ask of running nodes, and clients that write to them without waiting. */
 
 import { performance } from 'node:perf_hooks';
-import { type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import type { TestNode } from './harness.ts';
 import { type Acknowledged, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 export function createLeaderless(nodes: readonly TestNode[], name: string, query: string): Promise<void> {

@@ -4,7 +4,8 @@
  */
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { createLeaderless } from './leaderless-cluster.ts';
 import { ask, type Reply } from './single-leader-cluster.ts';
 

@@ -14,7 +14,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, type TestContext, te
 import { limits } from '../../src/config.ts';
 import { freePorts } from '../ports.ts';
 import { onlyInLongRuns } from '../tiers.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { connectTo, readReply } from './raw-http.ts';
 import { agreedLeader, createDatabase, regionViewOf, untilStatus } from './single-leader-cluster.ts';
 

@@ -2,7 +2,8 @@
 
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { openHarness, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness } from './harness.ts';
 import { agreedLeader, createLedger, untilStatus, viewOf } from './single-leader-cluster.ts';
 
 const harness = openHarness();

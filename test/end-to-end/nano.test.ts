@@ -3,7 +3,8 @@
 import { once } from 'node:events';
 import nano, { type DocumentScope, type ServerScope } from 'nano';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 
 interface Body {
   readonly [member: string]: unknown;

@@ -3,7 +3,8 @@
 import PouchDB, { type PouchDocument } from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { remotePouchDB } from './remote-pouchdb.ts';
 
 PouchDB.plugin(memoryAdapter);

@@ -6,9 +6,10 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { waitUntil } from '../waiting.ts';
 import { startBalancer } from './balancer.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { remotePouchDB } from './remote-pouchdb.ts';
 import { type Acknowledged, ask, createDatabase, missingOn, untilStatus } from './single-leader-cluster.ts';
 

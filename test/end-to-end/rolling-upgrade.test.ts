@@ -13,8 +13,9 @@ import { afterEach, expect, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { version } from '../../src/version.ts';
 import { freePorts } from '../ports.ts';
+import { waitUntil } from '../waiting.ts';
 import { builtMain, lastReleaseVersion, releasedMain } from './build.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { strategies } from './rolling-clients.ts';
 import {
   type Acknowledged,

@@ -3,7 +3,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { openHarness, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness } from './harness.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 
 const harness = openHarness();

@@ -5,8 +5,9 @@ import { SeededRandom } from '../../simulation/random.ts';
 import { strategyNames } from '../../src/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { databaseName, sha256 } from '../conformance/sharing-world.ts';
+import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { type Change, isExplained, type Right, type Rights, rights, type Step } from './rights-history.ts';
 import { agreedLeader, ask, type LeaderView, type Reply } from './single-leader-cluster.ts';
 

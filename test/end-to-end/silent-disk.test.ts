@@ -3,7 +3,8 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { buildFailingDisk, type FailingDisk } from '../conformance/store-faults-world.ts';
 import { freePorts } from '../ports.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import {
   agreedLeader,
   ask,

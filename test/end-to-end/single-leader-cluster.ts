@@ -1,7 +1,8 @@
 /** What tests of single-leader databases ask of a running cluster, and what must be true of it in the end. */
 
 import { leaderWaitMs } from '../../src/config.ts';
-import { type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import type { TestNode } from './harness.ts';
 
 export interface Reply {
   readonly status: number;

@@ -3,8 +3,9 @@
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterEach, expect, test } from 'vitest';
+import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { letters } from './incompressible.ts';
 import { remotePouchDB } from './remote-pouchdb.ts';
 import {

@@ -2,7 +2,8 @@
 
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../ports.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createLedger, type Reply, untilStatus, viewOf } from './single-leader-cluster.ts';
 
 const harness = openHarness();

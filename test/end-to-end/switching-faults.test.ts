@@ -10,8 +10,9 @@ import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { strategyNames } from '../../src/strategies.ts';
+import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const pauseMs = 30;

@@ -12,7 +12,8 @@ import { leaderWaitMs } from '../../src/config.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { type Authority, createAuthority } from '../certificates.ts';
 import { freePorts } from '../ports.ts';
-import { fetchTrusting, openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { fetchTrusting, openHarness, type TestNode } from './harness.ts';
 import { startRollingClients, strategies } from './rolling-clients.ts';
 import { createDatabase } from './single-leader-cluster.ts';
 

@@ -2,7 +2,8 @@
 
 import { afterAll, test } from 'vitest';
 import { skipUnlessLong } from '../cases.ts';
-import { openHarness, type TestNode, waitUntil } from './harness.ts';
+import { waitUntil } from '../waiting.ts';
+import { openHarness, type TestNode } from './harness.ts';
 import { ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const harness = openHarness();
