@@ -157,7 +157,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
   const traces: NodeTraces = parts.add(new NodeTraces({ ...base, members: () => members() }));
   const groups = new NodeGroups(transport, inbox);
   const ofLogs = { ...base, followerWrites, requireWriter, groups, watchPersist: traces.watchPersist };
-  const ofCluster = { ...ofLogs, ...clusterRules(settings, network), diskUuid: store.identity };
+  const ofCluster = { ...ofLogs, ...clusterRules(settings, base), diskUuid: store.identity };
   const clusterLog = parts.add(new ReplicatedLog('cluster', ofLogs));
   const cluster = new Cluster(clusterLog, ofCluster);
   const members = () => cluster.status().members;

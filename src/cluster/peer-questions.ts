@@ -7,9 +7,15 @@ import { nodeUrl, type Peer } from '../config.ts';
 import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';
+import type { Clock } from '../runtime/ports.ts';
 
 const waitMs = 1_000;
 const attemptsMax = 8;
+
+export interface Asker {
+  readonly clock: Clock;
+  readonly trust: Trust;
+}
 
 /** Asks several times, because a busy node may answer the next time. If no process listens, all attempts fail at once. */
 export async function askAgain<Answer>(ask: () => Promise<Answer | undefined>): Promise<Answer | undefined> {
@@ -20,8 +26,8 @@ export async function askAgain<Answer>(ask: () => Promise<Answer | undefined>): 
 }
 
 /** The cluster uuid that a peer shows at `GET /`; undefined when it does not answer in time or is something else. */
-export async function askPeerUuid(url: string, trust: Trust): Promise<string | undefined> {
-  const { uuid, vendor } = (await ask(`${url}/`, {}, trust)) as {
+export async function askPeerUuid(url: string, asker: Asker): Promise<string | undefined> {
+  const { uuid, vendor } = (await ask(`${url}/`, {}, asker)) as {
     uuid?: unknown;
     vendor?: { name?: unknown };
   };
@@ -35,9 +41,9 @@ export async function askPeerUuid(url: string, trust: Trust): Promise<string | u
 export async function askForNodes(
   url: string,
   proof: Readonly<Record<string, string>>,
-  trust: Trust,
+  asker: Asker,
 ): Promise<readonly Peer[] | undefined> {
-  const { node, nodes } = (await ask(`${url}/_cluster`, proof, trust)) as { node?: unknown; nodes?: unknown };
+  const { node, nodes } = (await ask(`${url}/_cluster`, proof, asker)) as { node?: unknown; nodes?: unknown };
   if (typeof node !== 'string' || !Array.isArray(nodes)) return undefined;
   const shown = nodes.flatMap((each: Partial<Peer>) => {
     const known = typeof each?.url === 'string' ? nodeUrl(each.url) : undefined;
@@ -51,9 +57,9 @@ export async function askForNodes(
 export async function askForMembership(
   url: string,
   proof: Readonly<Record<string, string>>,
-  trust: Trust,
+  asker: Asker,
 ): Promise<CommittedMembership | undefined> {
-  const { membership } = (await ask(`${url}/_cluster`, proof, trust)) as { membership?: unknown };
+  const { membership } = (await ask(`${url}/_cluster`, proof, asker)) as { membership?: unknown };
   return readMembership(membership);
 }
 
@@ -63,9 +69,9 @@ export async function askForMembership(
 export async function askForLeader(
   url: string,
   proof: Readonly<Record<string, string>>,
-  trust: Trust,
+  asker: Asker,
 ): Promise<string | null | undefined> {
-  const { leader, node } = (await ask(`${url}/_cluster`, proof, trust)) as {
+  const { leader, node } = (await ask(`${url}/_cluster`, proof, asker)) as {
     leader?: unknown;
     node?: unknown;
   };
@@ -77,7 +83,11 @@ export async function askForLeader(
  * Returns an empty object if no JSON object came in time. A peer that is not there yet is the ordinary case: nodes of a new cluster
  * start one after the other. `fetch` is not used, because nodes would start a tenth later for it.
  */
-function ask(url: string, headers: Readonly<Record<string, string>>, trust: Trust): Promise<object> {
+function ask(
+  url: string,
+  headers: Readonly<Record<string, string>>,
+  { clock, trust }: Asker,
+): Promise<object> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest;
     const request = send(url, {
@@ -86,9 +96,9 @@ function ask(url: string, headers: Readonly<Record<string, string>>, trust: Trus
       headers: { ...headers, accept: 'application/json' },
       lookup,
     });
-    const timer = setTimeout(() => request.destroy(), waitMs);
+    const cancel = clock.after(waitMs, () => request.destroy());
     const end = (value?: unknown) => {
-      clearTimeout(timer);
+      cancel();
       resolve(typeof value === 'object' && value !== null ? value : {});
     };
     request.on('error', () => end());

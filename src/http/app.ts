@@ -71,7 +71,7 @@ export function createApp(services: Services): App {
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
   const updates = new DatabaseUpdates(services.databases, random);
-  const forwarder = services.cluster && createForwarder(services.tls?.trust);
+  const forwarder = services.cluster && createForwarder(clock, services.tls?.trust);
   const connections = new Connections(clock);
   const feeds: Shared['feeds'] = new Map();
   const shares: ConnectionShares = new ConnectionShares({

@@ -3,7 +3,7 @@
 import { formatOnBehalfOf, onBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterContext } from '../cluster/cluster.ts';
 import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
-import { askForLeader, askForMembership } from '../cluster/peer-questions.ts';
+import { type Asker, askForLeader, askForMembership } from '../cluster/peer-questions.ts';
 import type { NodeSettings } from '../config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
@@ -11,7 +11,10 @@ import { placementOf } from '../leaderless/core/placement.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { clusterQuestion, type Network } from './network.ts';
 
-export function clusterRules(settings: NodeSettings, { addresses, peerHeaders, transport, trust }: Network) {
+export function clusterRules(
+  settings: NodeSettings,
+  { addresses, clock, peerHeaders, transport, trust }: Network & Asker,
+) {
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
     leaderChoice,
@@ -26,8 +29,8 @@ export function clusterRules(settings: NodeSettings, { addresses, peerHeaders, t
       const link = transport.linkState(node);
       return link.kind === 'up' && link.isOldest !== true;
     },
-    askLeader: (url) => askForLeader(url, peerHeaders(clusterQuestion), trust),
-    askMembership: (url) => askForMembership(url, peerHeaders(clusterQuestion), trust),
+    askLeader: (url) => askForLeader(url, peerHeaders(clusterQuestion), { clock, trust }),
+    askMembership: (url) => askForMembership(url, peerHeaders(clusterQuestion), { clock, trust }),
     placeOwners: ({ identity, n, nodes }) => placementOf({ database: identity, nodes, n }, digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),
   } satisfies Partial<ClusterContext & OpenClusterOptions>;

@@ -31,7 +31,7 @@ interface Disk {
 export async function identify(settings: NodeSettings, disk: Disk, trust: Trust): Promise<NodeIdentity> {
   if (!settings.isInMemory) await followAdminMarker(settings);
   const diskUuid = disk.store.identity;
-  const askPeer = (url: string) => askPeerUuid(url, trust);
+  const askPeer = (url: string) => askPeerUuid(url, { clock: disk.clock, trust });
   const open = settings.isInMemory ? passingIdentity : openIdentity;
   const identity = await open({ settings, directoryUuid: diskUuid, askPeer });
   if (identity.mustSeparate === true) {

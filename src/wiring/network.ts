@@ -3,7 +3,7 @@
 import { type ProvenRequest, peerProofHeader, peerProofs, provePeer } from '../access/peer-proof.ts';
 import { Addresses } from '../cluster/addresses.ts';
 import { type NodeIdentity, rememberLearned } from '../cluster/identity.ts';
-import { askAgain, askForNodes } from '../cluster/peer-questions.ts';
+import { type Asker, askAgain, askForNodes } from '../cluster/peer-questions.ts';
 import {
   limits as defaultLimits,
   type NodeSettings,
@@ -59,7 +59,7 @@ export async function openNetwork(
     peerSecret === undefined
       ? {}
       : { [peerProofHeader]: provePeer(peerSecret, name, request, ports.clock.now()) };
-  const addresses = await openAddresses(settings, identity, { peerHeaders, trust });
+  const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, trust });
   const wiretap = { listener: undefined };
   const means = {
     addresses,
@@ -95,13 +95,13 @@ function openSecret({ admins }: NodeSettings): string | undefined {
 async function openAddresses(
   settings: NodeSettings,
   identity: NodeIdentity,
-  { peerHeaders, trust }: Pick<Network, 'peerHeaders' | 'trust'>,
+  { peerHeaders, ...asker }: Pick<Network, 'peerHeaders'> & Asker,
 ): Promise<Addresses> {
   const { name, advertise, join, listen: address, peers } = settings;
   const asked =
     join === undefined
       ? undefined
-      : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), trust));
+      : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), asker));
   if (asked !== undefined && !settings.isInMemory) await rememberLearned(settings, identity, asked);
   const learned = asked ?? identity.learned ?? [];
   if (join !== undefined && learned.length === 0) {

@@ -41,8 +41,8 @@ export interface TestAppOptions {
   /** Default `n1`. */
   readonly name?: string;
   readonly peers?: readonly { readonly name: string; readonly url: string }[];
-  /** By which peers prove themselves. */
   readonly clock?: Clock;
+  /** By which peers prove themselves. */
   readonly secret?: string;
   readonly cluster?: (databases: Databases) => ClusterServices;
   readonly watching?: (services: Services) => Watching;

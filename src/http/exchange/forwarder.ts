@@ -34,6 +34,8 @@ import { switched } from '../../database/gate.ts';
 import { failure, TercetError } from '../../errors.ts';
 import { systemTrust, type Trust } from '../../runtime/certificates.ts';
 import { lookup } from '../../runtime/name-lookups.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { Timers } from '../../runtime/timers.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { formatPath } from '../input/path.ts';
 import { hasBody, isReadOnce } from './body.ts';
@@ -109,12 +111,12 @@ interface Waiting {
   readonly outgoing: ClientRequest;
 }
 
-export function createForwarder(trust: Trust = systemTrust): Forwarder {
+export function createForwarder(clock: Clock, trust: Trust = systemTrust): Forwarder {
   const settings = { keepAlive: true, scheduling: 'lifo', lookup } as const;
   const agents = { http: new HttpAgent(settings), https: new HttpsAgent(settings) };
   const watches = new Map<LeaderServices, LeaderWatch>();
   const watchOf = (leadership: LeaderServices): LeaderWatch => {
-    const watch = watches.get(leadership) ?? new LeaderWatch(leadership);
+    const watch = watches.get(leadership) ?? new LeaderWatch(clock, leadership);
     watches.set(leadership, watch);
     return watch;
   };
@@ -127,7 +129,7 @@ export function createForwarder(trust: Trust = systemTrust): Forwarder {
       const isBounded = typeof patience === 'object' && 'answerMsMax' in patience;
       const isAsked = isBounded || isReadOnce(exchange);
       if (isAsked) outgoing.setHeader('Expect', '100-continue');
-      if (isBounded) endUnanswered(outgoing, patience.answerMsMax);
+      if (isBounded) endUnanswered(clock, outgoing, patience.answerMsMax);
       else if (patience !== 'always') watchOf(patience.whileLeading).add({ to, outgoing });
       return relay(exchange, to, { outgoing, isAsked });
     },
@@ -143,18 +145,13 @@ export function createForwarder(trust: Trust = systemTrust): Forwarder {
 class LeaderWatch {
   readonly #leadership: LeaderServices;
   readonly #waiting = new Set<Waiting>();
-  readonly #timers = new Set<NodeJS.Timeout>();
+  readonly #timers = new Timers();
   readonly #stop: () => void;
 
-  constructor(leadership: LeaderServices) {
+  constructor(clock: Clock, leadership: LeaderServices) {
     this.#leadership = leadership;
     this.#stop = leadership.onLeaderChange(() => {
-      if (this.#waiting.size === 0) return;
-      const timer = setTimeout(() => {
-        this.#timers.delete(timer);
-        void this.#abandonReplaced();
-      }, graceMs);
-      this.#timers.add(timer);
+      if (this.#waiting.size > 0) this.#timers.after(clock, graceMs, () => void this.#abandonReplaced());
     });
   }
 
@@ -166,7 +163,7 @@ class LeaderWatch {
 
   close(): void {
     this.#stop();
-    for (const timer of this.#timers) clearTimeout(timer);
+    this.#timers.cancelAll();
   }
 
   async #abandonReplaced(): Promise<void> {
@@ -177,9 +174,9 @@ class LeaderWatch {
   }
 }
 
-function endUnanswered(outgoing: ClientRequest, answerMsMax: number): void {
-  const timer = setTimeout(() => outgoing.destroy(new Error('no answer in time')), answerMsMax);
-  outgoing.once('response', () => clearTimeout(timer)).once('close', () => clearTimeout(timer));
+function endUnanswered(clock: Clock, outgoing: ClientRequest, answerMsMax: number): void {
+  const cancel = clock.after(answerMsMax, () => outgoing.destroy(new Error('no answer in time')));
+  outgoing.once('response', cancel).once('close', cancel);
 }
 
 function open(
@@ -234,7 +231,7 @@ interface Outgoing {
 
 function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgoing): Promise<Forwarded> {
   const link = { isConnected: false };
-  watchConnecting(outgoing, link);
+  watchConnecting(exchange.services.clock, outgoing, link);
   const stopWatching = exchange.whenOver(() => outgoing.destroy(clientGone));
   let isRepeatable = !isReadOnce(exchange) || isAsked;
   const notTaken = (error: TercetError): Forwarded => ({ kind: 'not_taken', isRepeatable, error });
@@ -277,17 +274,17 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
 }
 
 /** Notes when the connection is made, and gives up if that takes too long. */
-function watchConnecting(outgoing: ClientRequest, link: { isConnected: boolean }): void {
+function watchConnecting(clock: Clock, outgoing: ClientRequest, link: { isConnected: boolean }): void {
   outgoing.once('socket', (socket) => {
     if (!socket.connecting) {
       link.isConnected = true;
       return;
     }
-    const timer = setTimeout(() => outgoing.destroy(new Error('no connection')), connectMsMax);
+    const cancel = clock.after(connectMsMax, () => outgoing.destroy(new Error('no connection')));
     socket.once('connect', () => {
       link.isConnected = true;
     });
-    socket.once('connect', () => clearTimeout(timer)).once('close', () => clearTimeout(timer));
+    socket.once('connect', cancel).once('close', cancel);
   });
 }
 

@@ -12,6 +12,7 @@ import { connect as connectTls } from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAuthority } from '../../../test/certificates.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
 import { ClientConnection, connectionOf, type Pacing } from '../exchange/client-connection.ts';
 import { createListener } from './listener.ts';
@@ -45,6 +46,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
       onHalfClosed: () => undefined,
     };
     const listener = createListener({
+      clock: systemClock,
       tls: protocol === 'HTTP' ? undefined : tls,
       timeoutMs: 60_000,
       onArriving: () => undefined,

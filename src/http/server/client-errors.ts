@@ -5,7 +5,8 @@
 
 import type { Duplex } from 'node:stream';
 import { failure, type TercetError } from '../../errors.ts';
-import type { BodyWatch } from '../exchange/exchange.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import type { Shared } from '../exchange/exchange.ts';
 import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';
 
 const lingerMs = 1_000;
@@ -21,19 +22,20 @@ interface ParserError extends Error {
 const finishing = new WeakSet<ClientSocket>();
 
 /** Unreadable bytes may be the body of a request that has been carried out already. Its client gets that answer, and no other. */
-export function answerParserError(thrown: Error, socket: ClientSocket, bodies: BodyWatch): void {
+export function answerParserError(thrown: Error, socket: ClientSocket, { bodies, services }: Shared): void {
   if (finishing.has(socket)) return;
   const error = errorFor(thrown as ParserError);
+  const { clock } = services;
   const { latest, open } = socket;
   if (!socket.writable) socket.destroy();
   else if (open !== undefined) {
     const isTold = !open.request.complete && bodies.breakOff(open.request, error);
-    if (!isTold && isOnlyBeingRead(open)) endWith(socket, error);
-    else endAfter(open, socket);
+    if (!isTold && isOnlyBeingRead(open)) endWith(clock, socket, error);
+    else endAfter(clock, open, socket);
   } else if (latest?.request.complete === false) {
     // These bytes are the rest of a body whose request has its answer.
-    endSoon(socket);
-  } else endWith(socket, error);
+    endSoon(clock, socket);
+  } else endWith(clock, socket, error);
 }
 
 /** A body that never ends leaves no room for another request, and its handler writes nothing until the end. */
@@ -41,17 +43,15 @@ function isOnlyBeingRead({ request, response }: HeardRequest): boolean {
   return !request.complete && !response.headersSent && request.listenerCount('data') > 0;
 }
 
-function endAfter({ response }: HeardRequest, socket: ClientSocket): void {
+function endAfter(clock: Clock, { response }: HeardRequest, socket: ClientSocket): void {
   finishing.add(socket);
-  const timer = setTimeout(() => socket.destroy(), answerMsMax);
-  timer.unref();
-  socket.once('close', () => clearTimeout(timer));
-  response.once('finish', () => endSoon(socket));
+  cutAfter(clock, socket, answerMsMax);
+  response.once('finish', () => endSoon(clock, socket));
 }
 
 /** Sends the last answer on a connection that no handler uses. */
-export function endWith(socket: Duplex, error: TercetError): void {
-  endSoon(socket, rawAnswer(error));
+export function endWith(clock: Clock, socket: Duplex, error: TercetError): void {
+  endSoon(clock, socket, rawAnswer(error));
 }
 
 /** Like {@link endWith}, where the connection has to be gone at once. A client that is still sending may miss the answer. */
@@ -60,12 +60,16 @@ export function cutWith(socket: Duplex, error: TercetError): void {
   socket.destroy();
 }
 
-function endSoon(socket: Duplex, last?: string): void {
+function endSoon(clock: Clock, socket: Duplex, last?: string): void {
   socket.end(last);
   // Closing at once, with unread bytes left, would reset the connection and lose the answer.
-  const timer = setTimeout(() => socket.destroy(), lingerMs);
-  timer.unref();
-  socket.once('close', () => clearTimeout(timer));
+  cutAfter(clock, socket, lingerMs);
+}
+
+function cutAfter(clock: Clock, socket: Duplex, delayMs: number): void {
+  if (socket.destroyed) return;
+  const cancel = clock.after(delayMs, () => socket.destroy());
+  socket.once('close', cancel);
 }
 
 function errorFor(error: ParserError): TercetError {

@@ -45,11 +45,11 @@ export class HttpServer {
     const { headerBytesMax, headerTimeMsMax } = services.http.limits;
     this.#shared = shared;
     this.#handle = handle;
-    this.#timeouts = new IdleTimeouts(headerTimeMsMax);
+    this.#timeouts = new IdleTimeouts(services.clock, headerTimeMsMax);
     this.#pacing = {
       tenantOf: (socket) => shares.tenantOf(socket),
       onHeld: (socket, bytes) => answers.holdUnread(socket, bytes),
-      onUnparsed: (socket) => endWith(socket, notHttp()),
+      onUnparsed: (socket) => endWith(services.clock, socket, notHttp()),
       onHalfClosed: ({ open }) => {
         if (open !== undefined && endWithClient.has(open.response)) open.response.destroy();
       },
@@ -67,6 +67,7 @@ export class HttpServer {
     Object.defineProperty(this.parser, 'listening', { value: true });
     this.#hearParser();
     this.listener = createListener({
+      clock: services.clock,
       tls: services.tls,
       timeoutMs: headerTimeMsMax,
       onArriving: (socket) => this.#count(socket),
@@ -108,12 +109,14 @@ export class HttpServer {
 
   /** Accepts no more connections, gives answers on their way a moment to finish, then cuts all others. */
   async close(): Promise<void> {
-    const { connections } = this.#shared;
+    const { connections, services } = this.#shared;
+    this.#timeouts.close();
     connections.cut('idle');
-    if (!this.listener.listening) return;
-    const timer = setTimeout(() => connections.cut('all'), closeGraceMs);
+    // A node that closed its port earlier has waited for its clients already.
+    if (!this.listener.listening) return connections.cut('all');
+    const cancel = services.clock.after(closeGraceMs, () => connections.cut('all'));
     await new Promise((resolve) => this.listener.close(resolve));
-    clearTimeout(timer);
+    cancel();
   }
 
   #count(socket: ClientSocket): void {
@@ -124,14 +127,15 @@ export class HttpServer {
 
   #hearParser(): void {
     const { parser } = this;
+    const { clock } = this.#shared.services;
     parser.on('request', (request, response) => this.#onRequest(request, response, false));
     parser.on('checkContinue', (request, response) => this.#onRequest(request, response, true));
     parser.on('checkExpectation', (request, response) => this.#onRequest(request, response, false));
     parser.on('connect', (_request, connection) =>
-      endWith(connection.resume(), failure('method_not_allowed', 'This node is no proxy.')),
+      endWith(clock, connection.resume(), failure('method_not_allowed', 'This node is no proxy.')),
     );
     parser.on('clientError', (error, connection) =>
-      answerParserError(error, connection as ClientConnection, this.#shared.bodies),
+      answerParserError(error, connection as ClientConnection, this.#shared),
     );
   }
 

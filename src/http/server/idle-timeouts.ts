@@ -4,6 +4,8 @@
  */
 
 import { failure } from '../../errors.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { Ticker } from '../../runtime/ticker.ts';
 import type { ClientConnection } from '../exchange/client-connection.ts';
 import type { HeardRequest } from '../memory/client-socket.ts';
 import { endWith } from './client-errors.ts';
@@ -21,36 +23,41 @@ interface Wait {
 }
 
 export class IdleTimeouts {
+  readonly #clock: Clock;
   readonly #headerTimeMsMax: number;
   readonly #waits = new Map<ClientConnection, Wait>();
-  #timer: NodeJS.Timeout | undefined;
+  readonly #ticker: Ticker;
 
-  constructor(headerTimeMsMax: number) {
+  constructor(clock: Clock, headerTimeMsMax: number) {
+    this.#clock = clock;
     this.#headerTimeMsMax = headerTimeMsMax;
+    this.#ticker = new Ticker(clock, Math.min(1_000, Math.ceil(headerTimeMsMax / 4)), () => this.#look());
   }
 
   add(connection: ClientConnection): void {
-    this.#waits.set(connection, { latest: undefined, state: 'head', sinceMs: performance.now() });
+    this.#waits.set(connection, { latest: undefined, state: 'head', sinceMs: this.#clock.monotonic() });
     connection.once('close', () => this.#waits.delete(connection));
-    this.#timer ??= setInterval(this.#look, Math.min(1_000, Math.ceil(this.#headerTimeMsMax / 4))).unref();
+    this.#ticker.start();
   }
 
-  readonly #look = (): void => {
-    if (this.#waits.size === 0) {
-      clearInterval(this.#timer);
-      this.#timer = undefined;
-    }
-    const nowMs = performance.now();
+  close(): void {
+    this.#ticker.close();
+  }
+
+  #look(): 'again' | 'done' {
+    const nowMs = this.#clock.monotonic();
     const late = [...this.#waits].filter(([connection, wait]) => this.#isLate(connection, wait, nowMs));
     // A node that was paused or overloaded has to read what arrived in time. Two turns include one look at all connections.
     if (late.length > 0) setImmediate(() => setImmediate(() => this.#end(late, nowMs)));
-  };
+    return this.#waits.size > 0 ? 'again' : 'done';
+  }
 
   #end(late: readonly (readonly [ClientConnection, Wait])[], nowMs: number): void {
     for (const [connection, wait] of late) {
       if (!this.#waits.has(connection) || !this.#isLate(connection, wait, nowMs)) continue;
       this.#waits.delete(connection);
-      if (wait.state === 'head' && connection.writable) endWith(connection, failure('request_timeout'));
+      if (wait.state === 'head' && connection.writable)
+        endWith(this.#clock, connection, failure('request_timeout'));
       else connection.destroy();
     }
   }

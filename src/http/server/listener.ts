@@ -10,12 +10,14 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { failure } from '../../errors.ts';
+import type { Clock } from '../../runtime/ports.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
 import { endWith } from './client-errors.ts';
 
 const handshake = 22;
 
 export interface ListenerContext {
+  readonly clock: Clock;
   readonly tls: TlsServices | undefined;
   /** The time that a client has for its first byte, and again for its handshake. */
   readonly timeoutMs: number;
@@ -33,7 +35,7 @@ export function createListener(context: ListenerContext): Server {
 }
 
 function tlsAcceptor(
-  { onArriving, onReady, timeoutMs }: ListenerContext,
+  { clock, onArriving, onReady, timeoutMs }: ListenerContext,
   tls: TlsServices,
 ): (socket: Socket) => void {
   /** Connections in their handshake, by their addresses. A TLS socket does not tell which one it wraps. */
@@ -62,17 +64,21 @@ function tlsAcceptor(
   return (socket) => {
     socket.on('error', () => socket.destroy());
     onArriving(socket);
-    onFirstByte(socket, timeoutMs, (byte) => {
+    onFirstByte(clock, socket, timeoutMs, (byte) => {
       if (byte === handshake) shakeHands(socket);
       else if (tls.isOptional) onReady(socket, socket);
-      else endWith(socket, failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'));
+      else
+        endWith(
+          clock,
+          socket,
+          failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'),
+        );
     });
   };
 }
 
-function onFirstByte(socket: Socket, timeoutMs: number, heard: (byte: number) => void): void {
-  const timer = setTimeout(() => socket.destroy(), timeoutMs);
-  const forget = () => clearTimeout(timer);
+function onFirstByte(clock: Clock, socket: Socket, timeoutMs: number, heard: (byte: number) => void): void {
+  const forget = clock.after(timeoutMs, () => socket.destroy());
   socket.once('close', forget);
   socket.once('readable', () => {
     forget();
