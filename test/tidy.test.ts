@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
+import { unusedExceptions } from './tidy/clock-rules.ts';
 import { findViolations, rules } from './tidy/find-violations.ts';
 import { unusedPermissions, upwardPermissions } from './tidy/import-rules.ts';
 import { parseSource, type SourceText } from './tidy/source-file.ts';
@@ -54,6 +55,17 @@ describe('tidy', () => {
       expect(found.map(({ path, line, message }) => `${path}:${line} ${message}`)).toEqual([]);
     });
   });
+
+  it('excepts from the one clock only what is in use', () => {
+    const file = parseSource({ path: 'src/store/keys.ts', text: 'setTimeout(look, 1);' });
+    const uses = { 'src/store/keys.ts': ['setTimeout', 'Date.now'], 'src/store/gone.ts': ['setInterval'] };
+    expect(unusedExceptions([file], [{ why: 'an example', uses }])).toEqual([
+      'src/store/keys.ts: Date.now',
+      'src/store/gone.ts: setInterval',
+    ]);
+    expect(unusedExceptions(tree)).toEqual([]);
+  });
+
   describe('the table of layers', () => {
     const file = parseSource({
       path: 'src/store/keys.ts',

@@ -1,4 +1,5 @@
 import { oneKindOfTask } from './background-rules.ts';
+import { oneClock } from './clock-rules.ts';
 import { codesNotWords, honestTests, purity, strategiesByTrait } from './code-rules.ts';
 import { importDirection, noNodeModules, packagesStayHome } from './import-rules.ts';
 import {
@@ -21,6 +22,7 @@ export const rules: readonly Rule[] = [
   documentedNode,
   purity,
   oneKindOfTask,
+  oneClock,
   honestTests,
   strategiesByTrait,
   codesNotWords,

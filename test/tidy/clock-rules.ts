@@ -1,0 +1,172 @@
+/** A node takes its time from one clock, so that a test can hold it and let a month pass. */
+
+import type { Node } from 'oxc-parser';
+import { example, type Rule } from './rule.ts';
+import type { SourceFile, SyntaxNode } from './source-file.ts';
+
+interface Exception {
+  readonly why: string;
+  /** The sources of real time that each file may use. */
+  readonly uses: Readonly<Record<string, readonly string[]>>;
+}
+
+const exceptions: readonly Exception[] = [
+  {
+    why: 'The clock of the system is made here, and is the default where nobody gives another one.',
+    uses: {
+      'src/runtime/system-clock.ts': ['Date.now', 'performance', 'setTimeout', 'systemClock'],
+      'src/wiring/machine.ts': ['systemClock'],
+      'src/store/group-commit.ts': ['systemClock'],
+    },
+  },
+  {
+    why: 'Slices of work measure the processor, which goes on while a clock is held.',
+    uses: {
+      'src/runtime/time-slices.ts': ['performance'],
+      'src/collaborate/open-text.ts': ['performance'],
+      'src/database/conflicts/conflict-settler.ts': ['performance'],
+      'src/indexes/index-work.ts': ['performance'],
+      'src/indexes/row-index.ts': ['performance'],
+    },
+  },
+  {
+    why: 'A thread works in real time. A clock that jumps must not end its job, and a held one must not let it run for ever.',
+    uses: {
+      'src/runtime/thread.ts': ['setTimeout'],
+      'src/runtime/thread-queue.ts': ['performance', 'setTimeout'],
+      'src/functions/function-work.ts': ['performance'],
+      'src/functions/sandbox.ts': ['performance'],
+    },
+  },
+  {
+    why: 'The pulse thread speaks for a node whose main thread, and so its clock, is busy.',
+    uses: { 'src/peers/pulse/pulse-thread.ts': ['performance', 'setInterval', 'timeout'] },
+  },
+  {
+    why: 'A real disk answers in real time.',
+    uses: {
+      'src/store/disk-watch.ts': ['setInterval'],
+      'src/store/level-scans.ts': ['performance', 'setInterval'],
+      'src/store/level-store.ts': ['performance', 'setTimeout'],
+    },
+  },
+  {
+    why: 'Only Node sees whether a socket makes progress inside a long write or a TLS handshake.',
+    uses: {
+      'src/multi-leader/http-client.ts': ['timeout'],
+      'src/http/server/listener.ts': ['handshakeTimeout'],
+    },
+  },
+  {
+    why: 'All nodes of a process share the merge threads and the name lookups.',
+    uses: {
+      'src/database/conflicts/merge-queue.ts': ['setTimeout'],
+      'src/runtime/name-lookups.ts': ['systemClock'],
+    },
+  },
+  {
+    why: 'The uptime is that of the process, and decides nothing.',
+    uses: {
+      'src/http/endpoints/metrics.ts': ['process.uptime'],
+      'src/http/endpoints/node-info.ts': ['process.uptime'],
+    },
+  },
+];
+
+/** Code in src/ that no node runs. */
+const outsideOfNodes = /^src\/(cli\/|client\/|device\/|files\/|testing\.ts|overview\/short-moment\.ts)/;
+
+const names: ReadonlySet<string> = new Set(['setTimeout', 'setInterval', 'performance', 'systemClock']);
+const members = /^(Date\.now|AbortSignal\.timeout|process\.(hrtime|uptime)|scheduler\.wait|Atomics\.wait)$/;
+/** Options with which Node sets a timer by itself. */
+const options = /^(handshake|headers|request)Timeout$|^timeout$/;
+
+const isZero = (node: Node | undefined) => node?.type === 'Literal' && node.value === 0;
+
+function realTimeIn({ node, parent }: SyntaxNode): string | undefined {
+  switch (node.type) {
+    case 'Identifier': {
+      const isMethod = parent?.type === 'MethodDefinition';
+      const isMember = parent?.type === 'MemberExpression' && parent.property === node;
+      return names.has(node.name) && !isMethod && !isMember ? node.name : undefined;
+    }
+    case 'MemberExpression': {
+      if (node.property.type !== 'Identifier') return undefined;
+      const { name } = node.property;
+      // `socket.setTimeout(0)` ends a timer.
+      if (names.has(name))
+        return parent?.type === 'CallExpression' && isZero(parent.arguments[0]) ? undefined : name;
+      const whole = node.object.type === 'Identifier' ? `${node.object.name}.${name}` : '';
+      return members.test(whole) ? whole : undefined;
+    }
+    case 'CallExpression':
+    case 'NewExpression': {
+      const isDate = node.callee.type === 'Identifier' && node.callee.name === 'Date';
+      return isDate && node.arguments.length === 0 ? 'new Date()' : undefined;
+    }
+    case 'Property': {
+      const name = node.key.type === 'Identifier' ? node.key.name : '';
+      return parent?.type === 'ObjectExpression' && options.test(name) && !isZero(node.value)
+        ? name
+        : undefined;
+    }
+    default:
+      return undefined;
+  }
+}
+
+function usesIn(file: SourceFile): { readonly line: number; readonly message: string }[] {
+  if (file.isTest || !file.path.startsWith('src/') || outsideOfNodes.test(file.path)) return [];
+  return file.nodes.flatMap((entry) => {
+    const message = realTimeIn(entry);
+    return message === undefined ? [] : [{ line: file.lineOf(entry.node.start), message }];
+  });
+}
+
+export const oneClock: Rule = {
+  name: 'a node takes its time from one clock',
+  why: 'a timer of Node fires while a test holds the clock, and does not fire when the test lets a month pass',
+  broken: [
+    example('src/http/feeds/feed.ts', 'setTimeout(end, timeoutMs);'),
+    example('src/http/feeds/feed.ts', 'globalThis.setInterval(beat, heartbeatMs);'),
+    example('src/http/feeds/feed.ts', "import { setTimeout as sleep } from 'node:timers/promises';"),
+    example(
+      'src/http/feeds/feed.ts',
+      "import { systemClock as clock } from '../../runtime/system-clock.ts';",
+    ),
+    example('src/http/feeds/feed.ts', 'socket.setTimeout(idleMs);'),
+    example('src/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
+    example('src/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
+    example('src/cluster/cluster.ts', 'const signal = AbortSignal.timeout(waitMs);'),
+    example('src/access/access.ts', 'const isOver = untilMs < Date.now();'),
+    example('src/access/access.ts', 'const madeAt = new Date();'),
+    example('src/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
+  ],
+  allowed: [
+    example(
+      'src/http/feeds/feed.ts',
+      'clock.after(timeoutMs, end); use(new Date(clock.now()), Date.parse(text));',
+    ),
+    example(
+      'src/http/feeds/feed.ts',
+      'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });',
+    ),
+    example('src/runtime/time-slices.ts', 'const now = performance.now();'),
+    example('src/client/waiting.ts', 'setTimeout(wake, waitMs);'),
+    example('src/http/app.test.ts', 'const app = createApp({ clock: systemClock });'),
+  ],
+  find: (file) =>
+    usesIn(file).filter(({ message }) => !exceptions.some(({ uses }) => uses[file.path]?.includes(message))),
+};
+
+/** The exceptions that no code needs, as `path: use`. */
+export function unusedExceptions(files: readonly SourceFile[], table = exceptions): string[] {
+  return table
+    .flatMap(({ uses }) => Object.entries(uses))
+    .flatMap(([path, allowed]) => {
+      const used = files.filter((file) => file.path === path).flatMap(usesIn);
+      return allowed
+        .filter((use) => !used.some(({ message }) => message === use))
+        .map((use) => `${path}: ${use}`);
+    });
+}
