@@ -1,6 +1,9 @@
 import type { Clock } from './ports.ts';
 
-/** Does short work at a fixed pace, for as long as there is some. One such timer costs less than a timer for each watched thing. */
+/**
+ * One timer in place of a timer for each request or connection. Every request may start it, and that never postpones a tick.
+ * A tick neither waits nor fails; work that does runs on a task (background-task.ts).
+ */
 export class Ticker {
   readonly #clock: Clock;
   readonly #periodMs: number;
