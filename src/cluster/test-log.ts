@@ -65,7 +65,7 @@ export class TestLog {
     const replicated: UsedLog = {
       group,
       removal: common.removal,
-      commands: new CommandLog({ ...common, tickMs: 50 }),
+      commands: new CommandLog({ ...common, isOpen: () => true, tickMs: 50 }),
       forward: () => Promise.reject(failure('not_leader')),
     };
     const cluster = new Cluster(replicated, {

@@ -88,6 +88,7 @@ export class ReplicatedLog {
     this.#context = context;
     const { clock, inbox, random, settings, transport } = context;
     this.commands = new CommandLog({
+      isOpen: () => this.#opened !== undefined,
       group: () => this.group,
       clock,
       random,

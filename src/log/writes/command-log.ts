@@ -60,6 +60,8 @@ export interface Logged {
 type Acknowledged = Extract<ProposalResult, { kind: 'acknowledged' }>;
 
 export interface CommandLogContext {
+  /** False while the node has no group for this log, as when it starts. `group` throws then. */
+  readonly isOpen: () => boolean;
   readonly group: () => Group;
   readonly clock: Clock;
   readonly random: Random;
@@ -83,7 +85,7 @@ export class CommandLog {
   }
 
   get isLeading(): boolean {
-    return this.#context.group().standing().leaderReady;
+    return this.#context.isOpen() && this.#context.group().standing().leaderReady;
   }
 
   /** @throws TercetError `not_leader`: nothing was done */
