@@ -155,8 +155,10 @@ export class Validation {
     }
     const outcomes: EditOutcome[] = new Array(count);
     let isBegun = false;
+    // No function judges copies from other nodes. Their functions come first, or this replica would merge what those keep apart.
+    const areCopies = designs.length > 0 && others.every(({ write }) => write.author === undefined);
     try {
-      for (let left of [others, designs]) {
+      for (let left of areCopies ? [designs, others] : [others, designs]) {
         // One round is enough, unless a design document changes in between.
         for (let isAgain = false; left.length > 0; isAgain = true) {
           // Only functions need to know what a write replaces, so without them it does not wait for earlier writes.
