@@ -9,7 +9,7 @@
  * Tercet may have.
  */
 
-import { createHash, pbkdf2, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { createHash, pbkdf2, type pbkdf2Sync, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { hashIterationsMax } from '../config.ts';
 import { assert } from '../errors.ts';
@@ -56,7 +56,8 @@ const digestOfPrf: Readonly<Record<string, string>> = {
 };
 
 const scryptAsync = promisify<string, string, number, object, Buffer>(scrypt);
-const pbkdf2Async = promisify(pbkdf2);
+// A test that holds time replaces `pbkdf2`, because it cannot see work in Node's pool of threads.
+const pbkdf2Async = (...given: Parameters<typeof pbkdf2Sync>) => promisify(pbkdf2)(...given);
 
 export async function hashPassword(password: string, iterations = iterationsDefault): Promise<PasswordHash> {
   const salt = randomBytes(16).toString('hex');

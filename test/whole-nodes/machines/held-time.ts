@@ -1,0 +1,91 @@
+/**
+ * A clock that moves only when the process has nothing left to do, and then straight to the next timer. A wait of five seconds costs
+ * no time, and a busy machine causes no time-out. Work in threads, files and zlib takes no time by this clock.
+ */
+
+import { setTimeout as realTimeout } from 'node:timers';
+import { EventQueue } from '../../../simulation/event-queue.ts';
+import { pause } from '../../../src/runtime/pause.ts';
+import type { Clock } from '../../../src/runtime/ports.ts';
+
+const startedAt = Date.UTC(2030, 0, 1);
+/** A loop that waits for the clock without a timer would otherwise never end. */
+const turnsMax = 10_000;
+/** What `process.getActiveResourcesInfo` calls the loading of a module, and requests to the file system. */
+const awaited = /^(MessagePort|FSReq|CloseReq)/;
+
+export class HeldTime implements Clock {
+  /** Work outside of the main thread that Node does not list. Each entry says whether it is running now. */
+  readonly hiddenWork = new Map<object, () => boolean>();
+  readonly #timers = new EventQueue();
+  #nowMs = 0;
+  #jumpedMs = 0;
+
+  readonly now = () => startedAt + this.#nowMs;
+  readonly monotonic = () => this.#nowMs;
+
+  /** The time in which the nodes ran, without the jumps. */
+  get ranMs(): number {
+    return this.#nowMs - this.#jumpedMs;
+  }
+
+  /** As with Node's timers, the delay is at least a millisecond. */
+  readonly after = (delayMs: number, callback: () => void): (() => void) => {
+    const timer = this.#timers.push(this.#nowMs + Math.max(1, Math.ceil(delayMs)), callback);
+    return () => {
+      timer.run = undefined;
+    };
+  };
+
+  /** A jump does not shorten this wait, so a node that is cut off stays so while days pass. */
+  async wait(delayMs: number): Promise<void> {
+    const untilMs = this.ranMs + delayMs;
+    do await pause(this, untilMs - this.ranMs);
+    while (this.ranMs < untilMs);
+  }
+
+  /** Lets time pass as for machines that were suspended together: each timer that came due fires once, late. */
+  jump(ms: number): void {
+    this.#nowMs += ms;
+    this.#jumpedMs += ms;
+  }
+
+  /** Moves the clock until the work is done. @throws when that takes the nodes longer than `ranMsMax` */
+  async run<Result>(work: Promise<Result>, ranMsMax = 900_000): Promise<Result> {
+    const deadline = this.ranMs + ranMsMax;
+    let isDone = false;
+    const done = () => {
+      isDone = true;
+    };
+    work.then(done, done);
+    for (await this.#untilIdle(); !isDone; await this.#untilIdle()) {
+      const atMs = this.#timers.nextAt();
+      if (atMs === undefined || this.ranMs > deadline) throw new Error('The work does not end.');
+      this.#nowMs = Math.max(this.#nowMs, atMs);
+      while (this.#timers.nextAt() === atMs) {
+        this.#timers.take()!.run!();
+        // Node settles promises between two timers.
+        await new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+      }
+    }
+    return work;
+  }
+
+  async #untilIdle(): Promise<void> {
+    for (let turns = 0, idleTurns = 0; idleTurns < 2 && turns < turnsMax; ) {
+      await new Promise((resolve) => setImmediate(resolve));
+      const resources = process.getActiveResourcesInfo();
+      // The immediate that has just fired is still listed.
+      if (resources.indexOf('Immediate') !== resources.lastIndexOf('Immediate')) {
+        turns += 1;
+        idleTurns = 0;
+      } else if (
+        resources.some((kind) => awaited.test(kind)) ||
+        [...this.hiddenWork.values()].some((runs) => runs())
+      ) {
+        await new Promise((resolve) => realTimeout(resolve, 0));
+        idleTurns = 0;
+      } else idleTurns += 1;
+    }
+  }
+}

@@ -1,0 +1,147 @@
+/** One machine of the cluster: a disk that outlasts its processes, and at most one running node. */
+
+import type { SeededRandom } from '../../../simulation/random.ts';
+import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
+import type { Log } from '../../../src/runtime/log.ts';
+import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
+import type { Entry } from '../../../src/store/store.ts';
+import { onMachine } from '../../../src/wiring/machine.ts';
+import { clocksDifferMsMax } from '../model/documents.ts';
+import type { HeldTime } from './held-time.ts';
+import type { Network } from './network.ts';
+
+export interface Surroundings {
+  readonly time: HeldTime;
+  readonly network: Network;
+  readonly random: SeededRandom;
+  readonly onLog: (host: string, level: keyof Log, message: string, fields: object) => void;
+}
+
+interface Process {
+  readonly node: Promise<TercetNode>;
+  readonly store: MemoryStore;
+  readonly ending: AbortController;
+}
+
+const allKeys = { from: new Uint8Array(0), to: new Uint8Array(64).fill(255) };
+
+export class Host {
+  readonly name: string;
+  readonly url: string;
+  readonly region: string | undefined;
+  /** How often a node was started here. */
+  starts = 0;
+  readonly #surroundings: Surroundings;
+  readonly #random: SeededRandom;
+  readonly #skewMs: number;
+  readonly #closing: Promise<void>[] = [];
+  #disk: { readonly identity: string; readonly store: MemoryStore };
+  #process: Process | undefined;
+  #serving: { readonly node: TercetNode; readonly ended: AbortSignal } | undefined;
+
+  constructor(name: string, region: string | undefined, surroundings: Surroundings) {
+    this.name = name;
+    this.url = `http://${name}.test:5984`;
+    this.region = region;
+    this.#surroundings = surroundings;
+    this.#random = surroundings.random.fork(name);
+    this.#skewMs = this.#random.between(-clocksDifferMsMax / 2, clocksDifferMsMax / 2);
+    this.#disk = this.#emptyDisk();
+  }
+
+  /** The node that takes requests, with the signal of its end. */
+  get serving() {
+    return this.#serving;
+  }
+
+  async start(options: Omit<NodeOptions, 'dataDirectory'>): Promise<void> {
+    const { network, onLog, time } = this.#surroundings;
+    const { name, region, url } = this;
+    const { identity, store } = this.#disk;
+    const ending = new AbortController();
+    const ended = ending.signal;
+    const logAt = (level: keyof Log) => (fields: object, message: string) =>
+      void (ended.aborted || onLog(name, level, message, fields));
+    const machine = {
+      clock: { after: time.after, monotonic: time.monotonic, now: () => time.now() + this.#skewMs },
+      random: this.#random.fork(`start ${++this.starts}`),
+      network: network.attach(new URL(url).hostname, ended),
+      openLog: () => ({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') }),
+      openStore: async () => Object.assign(store, { identity }),
+    };
+    const node = openNode(
+      onMachine(machine, {
+        ...options,
+        name,
+        listen: new URL(url).host,
+        memory: true,
+        ...(region && { region }),
+      }),
+    );
+    this.#process = { node, store, ending };
+    try {
+      this.#serving = { node: await node, ended };
+    } catch (error) {
+      this.#disk = { identity, store: store.crash() };
+      throw error;
+    }
+  }
+
+  /** As by SIGTERM. */
+  async stop(): Promise<void> {
+    const { node, store } = this.#process!;
+    await (await node).close();
+    this.#endProcess();
+    this.#disk = { ...this.#disk, store: store.crash() };
+  }
+
+  /** The disk keeps only what it had confirmed. */
+  async kill(): Promise<void> {
+    const copy = this.#newStore();
+    // The scan shows this moment, and comes in one piece before the node closes its store.
+    const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })
+      [Symbol.asyncIterator]()
+      .next();
+    this.#endProcess();
+    const entries: readonly Entry[] = (await durable).value ?? [];
+    await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
+    this.#disk = { ...this.#disk, store: copy };
+  }
+
+  /** Only for a machine without a running node. */
+  replaceDisk(): void {
+    this.#disk = this.#emptyDisk();
+  }
+
+  /** Resolves when no node of this machine has a thread left. */
+  async close(): Promise<void> {
+    this.#endProcess();
+    await Promise.all(this.#closing);
+  }
+
+  /** No function can end a node at once. So it is cut off from the network, and then closes unseen. */
+  #endProcess(): void {
+    if (this.#process === undefined) return;
+    const { ending, node } = this.#process;
+    this.#process = this.#serving = undefined;
+    ending.abort(new TypeError('fetch failed', { cause: new Error(`${this.name} has ended`) }));
+    // `start` reports a node that did not open.
+    this.#closing.push(
+      node.then(
+        (opened) => opened.close(),
+        () => undefined,
+      ),
+    );
+  }
+
+  #emptyDisk() {
+    return { identity: this.#random.hex(16), store: this.#newStore() };
+  }
+
+  #newStore(): MemoryStore {
+    return createMemoryStore({
+      clock: this.#surroundings.time,
+      sync: () => this.#surroundings.time.wait(this.#random.between(1, 5)),
+    });
+  }
+}

@@ -1,0 +1,80 @@
+/** The parts of changing members, as docs/operating/members.md has them. The caller holds `Operator.change`. */
+
+import type { SeededRandom } from '../../simulation/random.ts';
+import { node } from '../../src/cli/node.ts';
+import { OptionsError } from '../../src/config.ts';
+import type { Host } from './machines/host.ts';
+import { Operator } from './operator.ts';
+import type { World } from './world.ts';
+
+/** Starts a node with `--join`, in the region of one of the members. */
+export async function startNewNode(world: World, random: SeededRandom): Promise<Host> {
+  const { cluster } = world;
+  const host = cluster.newHost(random.pick(cluster.members).region);
+  await world.eventually('the cluster recovers', () =>
+    cluster.start(host, { join: random.pick(cluster.members).url }).then(
+      () => undefined,
+      (error: unknown) => (error instanceof OptionsError ? error.message : Promise.reject(error)),
+    ),
+  );
+  return host;
+}
+
+/** The kind of each member, by name. */
+async function kindsOfMembers(world: World): Promise<Map<string, string>> {
+  const { json } = await world.insist('admin', 'GET /_cluster/nodes');
+  return new Map(json.nodes.map(({ kind, name }: Record<string, string>) => [name, kind]));
+}
+
+/** Runs `tercet node …` until the members are as wanted: the command may fail although it has done its work. */
+export async function changeMembers(
+  world: World,
+  random: SeededRandom,
+  words: readonly string[],
+  isDone: (kinds: ReadonlyMap<string, string>) => boolean,
+): Promise<void> {
+  await world.eventually('the cluster recovers', async () => {
+    const { code } = await Operator.of(world).run(node, random.pick(world.cluster.members), ...words);
+    return code === 0 || isDone(await kindsOfMembers(world))
+      ? undefined
+      : `tercet node ${words.join(' ')} keeps failing`;
+  });
+}
+
+/** Runs a command that removes the node, and then stops that node for good. @param added the command also takes this node in */
+export async function removeMember(
+  world: World,
+  random: SeededRandom,
+  host: Host,
+  words: readonly string[],
+  added?: Host,
+) {
+  const { cluster, time } = world;
+  const operator = Operator.of(world);
+  const hadFaults = operator.faultsSince();
+  await changeMembers(world, random, words, (kinds) => !kinds.has(host.name));
+  const wasDisturbed = hadFaults();
+  cluster.members.splice(cluster.members.indexOf(host), 1, ...(added ? [added] : []));
+  await time.wait(random.pick([1, 3_000]));
+  while (!(await operator.take(host, () => host.stop()))) await time.wait(500);
+  // The manual names a node that is unreachable, and one that restarts during its removal.
+  if (wasDisturbed)
+    operator.mayLoseUncopied(
+      'a node was removed without its data (members.md)',
+      ({ documents }) => documents.trustsOneDisk,
+    );
+  await promoteLearners(world, random);
+}
+
+/** A change may take the vote from a node that is away. The operator gives it back. */
+export async function promoteLearners(world: World, random: SeededRandom): Promise<void> {
+  const learners = [...(await kindsOfMembers(world))]
+    .filter(([, kind]) => kind === 'learner')
+    .map(([name]) => name);
+  const [first, second] = learners;
+  if (first === undefined) return;
+  const isAlone = world.cluster.members.length - learners.length === 1;
+  const words = ['promote', first, ...(isAlone && second !== undefined ? ['--with', second] : [])];
+  await changeMembers(world, random, words, (kinds) => kinds.get(first) === 'voter');
+  await promoteLearners(world, random);
+}

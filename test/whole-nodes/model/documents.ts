@@ -1,0 +1,186 @@
+/**
+ * What one database may contain, given the writes that people tried.
+ *
+ * Each edit keeps what its writer read, and adds a token of its own: a field, an attachment or a word such as `t17`. So a revision shows
+ * which writes it contains, whatever merged it:
+ *
+ *     {t1} ──▶ {t1, t2} ──▶ deletion t4, which saw t1 and t2
+ *          └─▶ {t1, t3}      t3 must stay. t2 may go, and {t1, t2} must not come back
+ *
+ * 1. An acknowledged edit is in a live leaf, unless a deletion that saw it may have happened.
+ * 2. No revision ever shows a refused edit.
+ * 3. No live leaf consists only of edits that an acknowledged deletion saw.
+ */
+
+import { BrokenPromise, type Excuse } from './broken-promise.ts';
+
+export interface Revision {
+  readonly _id: string;
+  readonly _rev?: string;
+  readonly _attachments?: Readonly<Record<string, object>>;
+  readonly [field: string]: unknown;
+}
+
+export interface Write {
+  readonly token: string;
+  readonly id: string;
+  readonly isDeletion: boolean;
+  /** The tokens of the revision that the writer had read. */
+  readonly seen: ReadonlySet<string>;
+  /** `open`: the write may happen or not. */
+  outcome: 'open' | 'acknowledged' | 'refused';
+  readonly beganAtMs: number;
+  /** When the outcome became known. */
+  endedAtMs: number;
+  /** Why the write may be lost, although it was acknowledged. */
+  excuse?: Excuse | undefined;
+}
+
+/** As in `PUT /{db}/_replication`. */
+export interface Replication {
+  readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
+  readonly resolver: string;
+  readonly ack?: string;
+}
+
+export interface Ledger {
+  readonly nowMs: () => number;
+  readonly newToken: () => string;
+  readonly count: (excuse: Excuse) => void;
+}
+
+export const clocksDifferMsMax = 1_000;
+
+export function tokensOf({ _attachments = {}, text = '', ...fields }: Revision): string[] {
+  const words = [...Object.keys(fields), ...Object.keys(_attachments), ...String(text).split(' ')];
+  return words.filter((word) => /^t\d+$/.test(word));
+}
+
+export class Documents {
+  /** All settings that the database has had, or may have got by a switch. */
+  readonly replications: Replication[];
+  /** The ids that were purged. Replicas may differ in them, because a purge is not replicated. */
+  readonly purged = new Set<string>();
+  readonly #name: string;
+  readonly #ledger: Ledger;
+  readonly #writes = new Map<string, Write>();
+  readonly #shown = new Set<string>();
+  /** The losses that are going on. They also excuse writes that begin meanwhile. */
+  readonly #losses = new Set<(write: Write) => void>();
+
+  constructor(name: string, replication: Replication, ledger: Ledger) {
+    this.#name = name;
+    this.replications = [replication];
+    this.#ledger = ledger;
+  }
+
+  /** Whether a write may have been acknowledged while only one disk had it. */
+  get trustsOneDisk(): boolean {
+    return this.replications.some(({ ack, strategy }) => strategy === 'multi-leader' || ack === 'async');
+  }
+
+  begin(kind: 'edit' | 'deletion', read: Revision): Write {
+    const token = this.#ledger.newToken();
+    const seen = new Set(tokensOf(read));
+    const isDeletion = kind === 'deletion';
+    const write: Write = {
+      token,
+      id: read._id,
+      isDeletion,
+      seen,
+      outcome: 'open',
+      beganAtMs: this.#ledger.nowMs(),
+      endedAtMs: Infinity,
+    };
+    this.#writes.set(token, write);
+    for (const excuse of this.#losses) excuse(write);
+    return write;
+  }
+
+  end(write: Write, outcome: Write['outcome']): void {
+    if (write.outcome !== 'open' || outcome === 'open') return;
+    write.outcome = outcome;
+    write.endedAtMs = this.#ledger.nowMs();
+    this.#checkRefused(write);
+  }
+
+  /** Excuses the loss of the chosen writes, also of those that begin until the returned function is called. */
+  mayLose(excuse: Excuse, isChosen: (write: Write) => boolean): () => void {
+    const mark = (write: Write) => {
+      if (isChosen(write)) write.excuse ??= excuse;
+    };
+    this.#writes.forEach(mark);
+    this.#losses.add(mark);
+    return () => this.#losses.delete(mark);
+  }
+
+  /** Checks a revision that a node has shown. */
+  see(revision: Revision): void {
+    const tokens = tokensOf(revision);
+    for (const [place, token] of tokens.entries()) {
+      const write = this.#writes.get(token);
+      if (write?.id !== revision._id || tokens.indexOf(token) !== place)
+        throw new BrokenPromise(
+          'contents stay as written',
+          `${this.#name} shows ${JSON.stringify(revision)}`,
+        );
+      this.#shown.add(token);
+      this.#checkRefused(write);
+    }
+  }
+
+  /**
+   * Checks the live leaves of the database.
+   * @param sinceMs the leaves were read after this moment, so later writes may be missing
+   * @param id the leaves are those of this document alone
+   */
+  judge(leaves: readonly Revision[], sinceMs = Infinity, id?: string): void {
+    for (const leaf of leaves) this.see(leaf);
+    const possible = [...this.#writes.values()].filter(({ outcome }) => outcome !== 'refused');
+    for (const write of possible) {
+      if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id))
+        continue;
+      const others = possible.filter((other) => other.id === write.id);
+      const live = leaves.filter(({ _id }) => _id === write.id).map(tokensOf);
+      if (write.isDeletion) this.#judgeDeletion(write, others, live);
+      else this.#judgeEdit(write, others, live);
+    }
+  }
+
+  #judgeEdit(edit: Write, others: readonly Write[], live: readonly string[][]): void {
+    const { id, token } = edit;
+    if (live.some((tokens) => tokens.includes(token))) return;
+    if (others.some(({ isDeletion, seen }) => isDeletion && seen.has(token))) return;
+    const rivals = others.filter((other) => areConcurrent(other, edit));
+    const hasLaterRival = rivals.some(({ endedAtMs }) => endedAtMs + clocksDifferMsMax >= edit.beganAtMs);
+    const isOverruled = this.replications.some(
+      ({ ack, resolver }) =>
+        (resolver === 'last-write-wins' && hasLaterRival) || (ack === 'async' && rivals.length > 0),
+    );
+    const excuse = isOverruled ? 'a concurrent write won (conflicts.md, single-leader.md)' : edit.excuse;
+    if (excuse !== undefined) return this.#ledger.count(excuse);
+    const detail = `${this.#name}/${id} lacks ${token}, and has ${JSON.stringify(live)}`;
+    throw new BrokenPromise('acknowledged writes stay', detail);
+  }
+
+  #judgeDeletion(deletion: Write, others: readonly Write[], live: readonly string[][]): void {
+    const { id, seen, token } = deletion;
+    if (!live.some((tokens) => tokens.every((each) => seen.has(each)))) return;
+    const resolves = this.replications.some(({ resolver }) => !['keep', 'siblings'].includes(resolver));
+    const hadConflict = others.some((one) => others.some((other) => areConcurrent(one, other)));
+    const isMerged = resolves && hadConflict;
+    const excuse = deletion.excuse ?? (isMerged ? 'a merge outlived the deletion (conflicts.md)' : undefined);
+    if (excuse !== undefined) return this.#ledger.count(excuse);
+    const detail = `${this.#name}/${id} has ${JSON.stringify(live)}, although ${token} deleted ${[...seen]}`;
+    throw new BrokenPromise('deleted revisions stay deleted', detail);
+  }
+
+  #checkRefused({ id, outcome, token }: Write): void {
+    if (outcome === 'refused' && this.#shown.has(token))
+      throw new BrokenPromise('refused writes do not appear', `${this.#name}/${id} has shown ${token}`);
+  }
+}
+
+function areConcurrent(one: Write, other: Write): boolean {
+  return one !== other && !one.seen.has(other.token) && !other.seen.has(one.token);
+}

@@ -1,0 +1,131 @@
+/** The commands of `tercet`, and the care that the manual asks of an operator. */
+
+import type { SeededRandom } from '../../simulation/random.ts';
+import { status } from '../../src/cli/status.ts';
+import { admin } from './machines/cluster.ts';
+import { replaceMembers } from './machines/held-process.ts';
+import type { Host } from './machines/host.ts';
+import type { Excuse } from './model/broken-promise.ts';
+import type { Database, World } from './world.ts';
+
+type Command = (words: readonly string[]) => Promise<number>;
+
+/** More than the two seconds in which a right ends, and than replication takes on a healthy network. */
+const calmMs = 3_000;
+
+export class Operator {
+  /** Counts the events that may have lost writes. */
+  losses = 0;
+  readonly #world: World;
+  /** The machines that a step has stopped, or is going to stop. */
+  readonly #taken = new Set<Host>();
+  #printed = '';
+  #changing = Promise.resolve();
+  readonly #faults = { begun: 0, ended: 0 };
+  /** The writes that were acknowledged before this moment have had the time to reach all replicas. */
+  #calmAtMs = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  static of(world: World): Operator {
+    return world.keep('operator', () => new Operator(world));
+  }
+
+  /** Commands reach nodes by the `fetch` of the process, and print. @returns a function that takes both back */
+  takeProcess(): () => void {
+    const write = (text: string) => {
+      this.#printed += text;
+      return true;
+    };
+    const complain = (text: string) => this.#world.say(`tercet says: ${text.trim()}`) ?? true;
+    return replaceMembers(
+      [globalThis, { fetch: this.#world.fetchOf('admin') }],
+      [process.stdout, { write, isTTY: false }],
+      [process.stderr, { write: complain, isTTY: false }],
+    );
+  }
+
+  /** A command prints its result just before it returns, so the output of commands that run together does not mix. */
+  async run(command: Command, host: Host, ...words: readonly string[]) {
+    const code = await command([...words, '--url', host.url, '--user', `${admin.name}:${admin.password}`]);
+    const printed = this.#printed;
+    this.#printed = '';
+    if (command !== status)
+      this.#world.say(
+        `tercet ${command.name.replace(/[A-Z].*/, '')} ${words.join(' ')} at ${host.name} exits with ${code}. ${printed.trim()}`,
+      );
+    return { code, printed };
+  }
+
+  /** Runs a command again until it exits with 0, as the manual says to do after an interruption. */
+  async insist(command: Command, random: SeededRandom, ...words: readonly string[]): Promise<void> {
+    const world = this.#world;
+    await world.eventually('the cluster recovers', async () => {
+      const { code } = await this.run(command, random.pick(world.cluster.members), ...words);
+      return code === 0 ? undefined : `tercet ${command.name} keeps exiting with ${code}`;
+    });
+  }
+
+  /** Resolves when `tercet status` has just said "All is well". */
+  async untilWell(): Promise<void> {
+    const world = this.#world;
+    let attempts = 0;
+    await world.eventually('the cluster recovers', async () => {
+      const { members } = world.cluster;
+      const { printed } = await this.run(status, members[attempts++ % members.length]!);
+      return printed.startsWith('All is well') ? undefined : printed;
+    });
+    world.say('All is well');
+  }
+
+  /** Resolves when all has been well for a while, so that every node knows what was acknowledged before the call. */
+  async untilCalm(): Promise<void> {
+    const { time } = this.#world;
+    for (;;) {
+      await this.untilWell();
+      const [sinceMs, hadFaults] = [time.monotonic(), this.faultsSince()];
+      await time.wait(calmMs);
+      await this.untilWell();
+      if (hadFaults()) continue;
+      this.#calmAtMs = sinceMs;
+      return;
+    }
+  }
+
+  /** Members and disks change one at a time. */
+  change(work: () => Promise<void>): Promise<void> {
+    this.#changing = this.#changing.then(work);
+    return this.#changing;
+  }
+
+  /** Runs work during which the cluster is not calm. */
+  async fault(work: () => Promise<void>): Promise<void> {
+    this.#faults.begun += 1;
+    await work();
+    this.#faults.ended += 1;
+  }
+
+  /** @returns a function that says whether any fault was going on between this call and that one */
+  faultsSince(): () => boolean {
+    const { ended } = this.#faults;
+    return () => this.#faults.begun !== ended;
+  }
+
+  /** Gives a running machine to work that stops its node. @returns false when another step has it */
+  async take(host: Host, work: () => Promise<void>): Promise<boolean> {
+    if (this.#taken.has(host) || host.serving === undefined) return false;
+    this.#taken.add(host);
+    await this.fault(work);
+    this.#taken.delete(host);
+    return true;
+  }
+
+  /** Excuses the loss of writes that may not have been copied yet. */
+  mayLoseUncopied(excuse: Excuse, isAtRisk: (database: Database) => boolean): void {
+    this.losses += 1;
+    for (const { documents } of this.#world.databases.filter(isAtRisk))
+      documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= this.#calmAtMs)();
+  }
+}

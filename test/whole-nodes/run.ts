@@ -1,0 +1,83 @@
+/** Runs one plan: sets the cluster up, begins each step in its time, lets all faults end, and judges what is left. */
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SeededRandom } from '../../simulation/random.ts';
+import { layoutOf } from './layout.ts';
+import { holdProcess } from './machines/held-process.ts';
+import { HeldTime } from './machines/held-time.ts';
+import type { BrokenPromise, Excuse } from './model/broken-promise.ts';
+import { Operator } from './operator.ts';
+import type { Plan } from './plan.ts';
+import { agreedLeaves } from './replicas.ts';
+import { setUp } from './setup.ts';
+import { steps } from './steps.ts';
+import { World } from './world.ts';
+
+export interface Outcome {
+  readonly broken: BrokenPromise | undefined;
+  readonly story: readonly string[];
+  readonly excuses: readonly Excuse[];
+  /** `a b` for each two kinds of steps that were going on together, in the order of the alphabet. */
+  readonly met: ReadonlySet<string>;
+  /** How long the run was for its nodes. */
+  readonly passedMs: number;
+}
+
+export async function runPlan(plan: Plan): Promise<Outcome> {
+  const time = new HeldTime();
+  const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
+  const world = new World(time, plan.seed, layoutOf(plan.seed), directory);
+  const met = new Set<string>();
+  const releases = [holdProcess(time, new SeededRandom(plan.seed)), Operator.of(world).takeProcess()];
+  process.on('uncaughtException', world.fail).on('unhandledRejection', world.fail);
+  try {
+    await time.run(Promise.race([play(world, plan, met), world.broken])).catch(world.fail);
+    const [story, passedMs] = [[...world.story], time.monotonic()];
+    await time.run(close(world)).catch(world.fail);
+    const broken = await Promise.race([world.broken, undefined]).catch((error: BrokenPromise) => error);
+    return { broken, story, excuses: world.excuses, met, passedMs };
+  } finally {
+    process.off('uncaughtException', world.fail).off('unhandledRejection', world.fail);
+    for (const release of releases) release();
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+async function play(world: World, plan: Plan, met: Set<string>): Promise<void> {
+  await setUp(world, layoutOf(plan.seed));
+  const going = new Map<Promise<void>, string>();
+  for (const { delayMs, kind, seed } of plan.steps) {
+    await world.time.wait(delayMs);
+    if (world.cluster.isClosed) return;
+    for (const other of going.values()) met.add([kind, other].sort().join(' '));
+    world.say(`── ${kind}:${seed}`);
+    const running = steps.get(kind)!.run(world, new SeededRandom(seed).fork(kind)).catch(world.fail);
+    going.set(running, kind);
+    void running.then(() => going.delete(running));
+  }
+  await Promise.all(going.keys());
+  world.say('── the end');
+  await Operator.of(world).untilCalm();
+  for (const send of world.endings.send) await send();
+  for (const database of world.databases) {
+    await acceptQuarantine(world, database.name);
+    database.documents.judge(await agreedLeaves(world, database));
+  }
+  for (const check of world.endings.check) await check();
+}
+
+/** An edit of a document that leaderless replicas have forgotten waits for an admin. */
+async function acceptQuarantine(world: World, name: string): Promise<void> {
+  for (const host of world.cluster.members) {
+    const { rows = [] } = (await world.ask('admin', host, `GET /${name}/_quarantine`)).json;
+    const accept = rows.map(({ id, rev }: Record<string, string>) => ({ id, rev }));
+    if (accept.length > 0) await world.ask('admin', host, `POST /${name}/_quarantine`, { accept });
+  }
+}
+
+async function close(world: World): Promise<void> {
+  await Promise.all(world.endings.close.map((end) => end()));
+  await world.cluster.close();
+}

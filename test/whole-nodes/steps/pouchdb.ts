@@ -1,0 +1,90 @@
+/** Somebody edits or deletes a document in PouchDB, and syncs with a node before and after that. */
+
+import PouchDB from 'pouchdb';
+import memoryAdapter from 'pouchdb-adapter-memory';
+import { editOf, ids } from '../edits.ts';
+import type { Host } from '../machines/host.ts';
+import type { Revision, Write } from '../model/documents.ts';
+import { agreedLeaves, lackedOf } from '../replicas.ts';
+import type { Step } from '../steps.ts';
+import { credentialsOf, type Database, type World } from '../world.ts';
+
+PouchDB.plugin(memoryAdapter);
+
+/** The memory adapter shares its databases within the process. */
+let opened = 0;
+
+function openPouch(world: World, database: Database) {
+  const local = new PouchDB(`whole-${++opened}`, { adapter: 'memory' });
+  const writes: Write[] = [];
+  const denied = new Set<string>();
+  const fetch = async (url: string, { body, headers, method }: RequestInit) => {
+    const answer = await world.fetchOf('anna')(url, {
+      body,
+      headers: [...(headers as Headers)],
+      method,
+    } as RequestInit);
+    return Object.assign(answer, { buffer: async () => Buffer.from(await answer.arrayBuffer()) });
+  };
+  const { name: username, password } = credentialsOf('anna');
+  /** @returns why the sync failed */
+  const sync = async ({ url }: Host): Promise<string | undefined> => {
+    const remote = new PouchDB(`${url}/${database.name}`, {
+      fetch,
+      auth: { username, password },
+      skip_setup: true,
+    });
+    try {
+      await local.replicate.to(remote).on('denied', (refusal) => denied.add((refusal as { id: string }).id));
+      await local.replicate.from(remote);
+      return undefined;
+    } catch (error) {
+      return `PouchDB does not sync ${database.name}: ${(error as Error).message ?? JSON.stringify(error)}`;
+    }
+  };
+  const syncAtLast = () => world.eventually('synced clients agree', () => sync(world.cluster.members[0]!));
+  world.endings.close.push(() => local.destroy());
+  world.endings.send.push(async () => {
+    await syncAtLast();
+    for (const write of writes) if (!denied.has(write.id)) database.documents.end(write, 'acknowledged');
+  });
+  world.endings.check.push(() =>
+    world.eventually('synced clients agree', async () => {
+      await syncAtLast();
+      const leaves = await agreedLeaves(world, database);
+      const missing = await lackedOf(database, leaves, (asked) => local.revsDiff(asked));
+      return missing.length === 0 ? undefined : `PouchDB lacks ${missing} of ${database.name}`;
+    }),
+  );
+  return { local, sync, writes };
+}
+
+export const step: Step = {
+  weight: 4,
+  async run(world, random) {
+    const database = random.pick(world.databases);
+    const { local, sync, writes } = world.keep(`PouchDB of ${database.name}`, () =>
+      openPouch(world, database),
+    );
+    const maySync = async () =>
+      random.chance(0.7) &&
+      world.say((await sync(random.pick(world.cluster.members))) ?? 'PouchDB has synced');
+    await maySync();
+    const id = random.pick(ids);
+    const {
+      rows: [row],
+    } = await local.allDocs({ key: id, include_docs: true });
+    const read: Revision = row?.doc ?? { _id: id };
+    const deletes = read._rev !== undefined && random.chance(0.25);
+    const write = database.documents.begin(deletes ? 'deletion' : 'edit', read);
+    const [result] = await local.bulkDocs([
+      deletes ? { _id: id, _rev: read._rev, _deleted: true } : editOf(random, read, write),
+    ]);
+    if ('rev' in result!) writes.push(write);
+    else database.documents.end(write, 'refused');
+    world.say(
+      `PouchDB: ${deletes ? 'deletion' : 'edit'} ${write.token} of ${database.name}/${id} ${read._rev}: ${JSON.stringify(result)}`,
+    );
+    await maySync();
+  },
+};

@@ -1,0 +1,22 @@
+/** The operator gives a database another strategy, and sometimes takes that back. */
+
+import { switchStrategy } from '../../../src/cli/switch.ts';
+import { drawReplication } from '../layout.ts';
+import { Operator } from '../operator.ts';
+import type { Step } from '../steps.ts';
+
+export const step: Step = {
+  weight: 3,
+  async run(world, random) {
+    const { documents, name } = random.pick(world.databases);
+    const replication = drawReplication(random);
+    const { strategy, ...settings } = replication;
+    const flags = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
+    const run = (...words: string[]) =>
+      Operator.of(world).run(switchStrategy, random.pick(world.cluster.members), name, ...words);
+    documents.replications.push(replication);
+    const cancelled =
+      random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
+    await Promise.all([run(strategy, ...flags), cancelled]);
+  },
+};

@@ -1,0 +1,189 @@
+/** What steps work with: the machines, the databases with their models, and the ways to a node that people and operators have. */
+
+import { SeededRandom } from '../../simulation/random.ts';
+import type { DatabaseLayout, Layout } from './layout.ts';
+import { admin, Cluster } from './machines/cluster.ts';
+import type { HeldTime } from './machines/held-time.ts';
+import type { Host } from './machines/host.ts';
+import { Network } from './machines/network.ts';
+import { BrokenPromise, type Excuse, type Law } from './model/broken-promise.ts';
+import { Documents, type Revision } from './model/documents.ts';
+import { Rights } from './model/rights.ts';
+
+/** Anna creates the shared databases. Cleo is a guest in them, who comes and goes. Eve never has a right. */
+export const people = ['anna', 'ben', 'cleo', 'eve'] as const;
+export type Person = (typeof people)[number];
+
+export interface Database extends DatabaseLayout {
+  readonly name: string;
+  readonly documents: Documents;
+  readonly rights: Rights;
+}
+
+export interface Answer {
+  /** 0: no answer came. */
+  readonly status: number;
+  readonly json: ReturnType<typeof JSON.parse>;
+}
+
+/**
+ * The end of a run has these phases. In `send` the cluster is well, and clients hand over what they still have. In `check` the
+ * replicas agree. `close` also follows a failure.
+ */
+export type Phase = 'send' | 'check' | 'close';
+
+const answerMsMax = 30_000;
+/** Longer than anything that the manual lets a cluster take by itself: a switch is rolled back after five minutes. */
+const recoveryMsMax = 400_000;
+
+export function credentialsOf(who: Person | 'admin') {
+  return who === 'admin' ? admin : { name: who, password: `${who}'s password` };
+}
+
+export class World {
+  readonly time: HeldTime;
+  readonly network: Network;
+  readonly cluster: Cluster;
+  readonly databases: Database[] = [];
+  /** For the files of commands. */
+  readonly directory: string;
+  /** What has happened, for people. */
+  readonly story: string[] = [];
+  readonly excuses: Excuse[] = [];
+  /** Rejects with the first promise that is broken. */
+  readonly broken: Promise<never>;
+  readonly offline = new Set<Person>();
+  readonly endings: Readonly<Record<Phase, (() => unknown)[]>> = { send: [], check: [], close: [] };
+  readonly #kept = new Map<string, unknown>();
+  #break: (error: BrokenPromise) => void = () => {};
+  #tokens = 0;
+
+  constructor(time: HeldTime, seed: number, { regions }: Layout, directory: string) {
+    const random = new SeededRandom(seed);
+    this.time = time;
+    this.directory = directory;
+    this.broken = new Promise((_, reject) => {
+      this.#break = reject;
+    });
+    this.network = new Network(time, random.fork('network'));
+    this.cluster = new Cluster(regions, {
+      time,
+      network: this.network,
+      random: random.fork('machines'),
+      onLog: (host, level, message, { err, ...fields }: { readonly err?: Error }) => {
+        const line = `${host} logs: ${message} ${JSON.stringify(fields)} ${(level === 'error' ? err?.stack : err) ?? ''}`;
+        this.say(line);
+        if (level === 'error') this.fail(new BrokenPromise('nodes log no error', line));
+      },
+    });
+  }
+
+  say(line: string): void {
+    this.story.push(
+      `${(this.time.ranMs / 1_000).toFixed(3).padStart(8)}  ${line.replaceAll(this.directory, '.')}`,
+    );
+  }
+
+  readonly fail = (error: unknown): void => {
+    const detail = (error instanceof Error && error.stack) || String(error);
+    this.#break(
+      error instanceof BrokenPromise ? error : new BrokenPromise('nothing throws unexpectedly', detail),
+    );
+  };
+
+  /** State that the steps of one kind share during a run. */
+  keep<Kept>(key: string, make: () => Kept): Kept {
+    if (!this.#kept.has(key)) this.#kept.set(key, make());
+    return this.#kept.get(key) as Kept;
+  }
+
+  addDatabase(name: string, layout: DatabaseLayout): void {
+    const count = (excuse: Excuse) => void this.excuses.push(excuse);
+    const ledger = { count, nowMs: this.time.monotonic, newToken: () => `t${++this.#tokens}` };
+    const documents = new Documents(name, layout.replication, ledger);
+    this.databases.push({ ...layout, name, documents, rights: new Rights(name, ['anna', 'ben'], count) });
+  }
+
+  /** Checks a revision that a node has shown. */
+  see({ documents, hasValidation, name }: Database, revision: Revision): void {
+    documents.see(revision);
+    if (hasValidation && Number(revision.a) + Number(revision.b) > 1)
+      throw new BrokenPromise('validation holds', `${name} shows ${JSON.stringify(revision)}`);
+  }
+
+  /** The `fetch` of a person's programs. The model sees each answer. */
+  fetchOf(who: Person | 'admin'): typeof fetch {
+    return async (url, init) => {
+      if (who !== 'admin' && this.offline.has(who))
+        throw new TypeError('fetch failed', { cause: new Error('offline') });
+      const request = `${init?.method ?? 'GET'} ${url}`;
+      const [, name, rest] = new URL(String(url)).pathname.split('/');
+      const isGuarded = who !== 'admin' && rest !== '_join';
+      const rights = isGuarded
+        ? this.databases.find((database) => database.name === name)?.rights
+        : undefined;
+      const succeeded = rights?.watch(who, request);
+      const answer = await this.cluster.fetch(url, init);
+      try {
+        if (answer.ok) succeeded?.();
+        if (answer.status === 500)
+          throw new BrokenPromise('no request gets 500', `${request}: ${await answer.clone().text()}`);
+      } catch (error) {
+        this.fail(error);
+      }
+      return answer;
+    };
+  }
+
+  /** @param line the method and the path, as in `PUT /shop/lamp` */
+  async ask(who: Person | 'admin', host: Host, line: string, body?: unknown): Promise<Answer> {
+    const [method = '', path] = line.split(' ');
+    const { name, password } = credentialsOf(who);
+    try {
+      const answer = await this.fetchOf(who)(`${host.url}${path}`, {
+        method,
+        headers: {
+          authorization: `Basic ${btoa(`${name}:${password}`)}`,
+          'content-type': 'application/json',
+          accept: 'application/json',
+        },
+        body: body === undefined ? null : JSON.stringify(body),
+        signal: AbortSignal.timeout(answerMsMax),
+      });
+      const isJson = answer.headers.get('content-type')?.startsWith('application/json');
+      return { status: answer.status, json: await (isJson ? answer.json() : answer.text()) };
+    } catch (error) {
+      if (error instanceof SyntaxError) throw error;
+      return { status: 0, json: { error: String(error) } };
+    }
+  }
+
+  /** Repeats an attempt until it has no complaint. */
+  async eventually(law: Law, attempt: () => Promise<string | undefined>): Promise<void> {
+    const beganAtMs = this.time.ranMs;
+    for (let complaint = await attempt(); complaint !== undefined; complaint = await attempt()) {
+      const waitedMs = this.time.ranMs - beganAtMs;
+      if (waitedMs > recoveryMsMax) throw new BrokenPromise(law, complaint);
+      await this.time.wait(100 + waitedMs / 4);
+    }
+  }
+
+  /** Repeats a request at one member after the other, until it succeeds or gets the `other` status. */
+  async insist(who: Person | 'admin', line: string, body?: unknown, other?: number): Promise<Answer> {
+    const { members } = this.cluster;
+    let [answer, attempts]: [Answer | undefined, number] = [undefined, 0];
+    await this.eventually('the cluster recovers', async () => {
+      answer = await this.ask(who, members[attempts++ % members.length]!, line, body);
+      return isOk(answer) || answer.status === other ? undefined : `${line}: ${textOf(answer)}`;
+    });
+    return answer!;
+  }
+}
+
+export function isOk({ status }: Answer): boolean {
+  return status >= 200 && status < 300;
+}
+
+export function textOf({ json, status }: Answer): string {
+  return `${status} ${JSON.stringify(json)}`;
+}
