@@ -334,6 +334,11 @@ export class Database {
     return this.#validation.functions !== undefined;
   }
 
+  /** The ids of the design documents that have such a function. */
+  get validatingDesigns(): readonly string[] {
+    return this.#validation.designIds;
+  }
+
   /** The error with which functions of design documents would refuse this edit now. The edit is not made. */
   async refusalOf(edit: DocumentEdit): Promise<TercetError | undefined> {
     const states = new TextStates(this.name);

@@ -2,4 +2,6 @@
 
 export const findings: Readonly<Record<string, string>> = {
   'a node that restarts with a rule for conflicts logs an error': '7 restart:9094+5',
+  'a restored copy merges conflicts before it has its validation function':
+    '6 write:8877+196 write:2511+2135 backup:8361+1037',
 };

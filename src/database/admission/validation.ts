@@ -120,6 +120,11 @@ export class Validation {
     return this.#functions;
   }
 
+  /** The design documents of the database itself that have a function. */
+  get designIds(): readonly string[] {
+    return [...this.#designs.keys()];
+  }
+
   /** Updates the functions after a commit that changed design documents. */
   designsChanged(ids: readonly string[]): void {
     if (ids.length === 0) return;

@@ -42,6 +42,11 @@ export interface Batch<Rows> {
   readonly rowCount: number;
   /** The number of changes between the batch and the end of the feed. */
   readonly pending: number;
+  /**
+   * The ids and revisions of the source's validation functions. The reader takes them before the rows: batches overtake each other,
+   * and a replica without the functions would merge a conflict that they keep open. Nodes before 0.5.0 name none.
+   */
+  readonly functions?: readonly (readonly [id: string, revision: string])[];
 }
 
 export interface DatabaseNews<Rows> {

@@ -83,7 +83,20 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
   const entry = pending === 0 ? lastEntry : undefined;
   const reach = { place: reached.place, sequence, entry, end: reached.place > end.place ? reached : end };
   const { bytes, hasBodies } = writer;
-  return { batch: { after, reach, rows: parts.length, rowCount, pending }, parts, bytes, hasBodies };
+  const functions = rowCount > 0 && database.hasValidation && { functions: functionsOf(database) };
+  return {
+    batch: { after, reach, rows: parts.length, rowCount, pending, ...functions },
+    parts,
+    bytes,
+    hasBodies,
+  };
+}
+
+function functionsOf(database: Database): NamedLeaf[] {
+  return database.validatingDesigns.flatMap((id) => {
+    const read = unlessLost(() => database.read(id));
+    return read?.kind === 'found' ? [[id, read.document.revision] as const] : [];
+  });
 }
 
 /** All leaves of the row, or undefined: a merge and the ends of its branches must arrive together. */

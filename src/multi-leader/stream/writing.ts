@@ -57,6 +57,13 @@ export async function writeBatch(writing: Writing): Promise<Tally> {
     const { written } = await writePatiently(documents, patience);
     tally.written += written;
   };
+  const fetch = async (wanted: WantedRevisions) => {
+    for await (const fetched of fetchPatiently(wanted, patience)) await write(fetched.documents);
+  };
+  for (const [id, revision] of batch.functions ?? []) {
+    const wanted = new Map([[id, [revision]]]);
+    if (replica.revisionsDifference(wanted).has(id)) await fetch(wanted);
+  }
   await eachSideBySide(batch.rows, partsAtOnce, async (part) => {
     signal.throwIfAborted();
     const { all, carried, lacking } = await runInSlices(`database:${replica.name}`, compared(replica, part));
@@ -68,8 +75,7 @@ export async function writeBatch(writing: Writing): Promise<Tally> {
     const { documents, refused } = chunkOf(taken, [], writing);
     for (const refusal of refused) patience.onRefused(refusal);
     await write(documents);
-    const wanted = new Map([...lacking].map(([id, missing]) => [id, [...missing]]));
-    for await (const fetched of fetchPatiently(wanted, patience)) await write(fetched.documents);
+    await fetch(new Map([...lacking].map(([id, missing]) => [id, [...missing]])));
   });
   return tally;
 }
