@@ -1,7 +1,7 @@
 /** A node that enters and leaves a region while its disk fails, or its process ends, between two steps. */
 
-import { setTimeout as pause } from 'node:timers/promises';
-import { afterEach, expect, test } from 'vitest';
+import { aroundEach, expect, test } from 'vitest';
+import { HeldTime } from '../../../test/whole-nodes/machines/held-time.ts';
 import { arrival, bodyValue, openTestDatabases, write } from '../../database/test-database.ts';
 import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
 import { failure } from '../../errors.ts';
@@ -17,19 +17,41 @@ import { applyRestTo } from './region-replicas.ts';
 import { openRegionNode, type RegionNode } from './test-region.ts';
 
 const nodes: RegionNode[] = [];
+let time: HeldTime;
 
-async function open(...opened: Parameters<typeof openRegionNode>): Promise<RegionNode> {
-  const node = await openRegionNode(...opened);
+aroundEach(async (runTest) => {
+  time = new HeldTime();
+  await time.run(runTest().finally(closeNodes));
+});
+
+async function open(store: MemoryStore, region?: string, self?: 'n1' | 'n2', isHeard?: Promise<void>) {
+  const node = await openRegionNode(time, store, region, self, isHeard);
   nodes.push(node);
   return node;
 }
-afterEach(async () => {
+
+async function closeNodes(): Promise<void> {
   for (const node of nodes.splice(0)) await node.close();
-});
+}
+
+function createStore(sync?: () => Promise<void>): MemoryStore {
+  return createMemoryStore({ clock: time, ...(sync && { sync }) });
+}
+
+/** Repeats a check by the held clock. Between two real polls, that clock would run through minutes. */
+async function until(check: () => void): Promise<void> {
+  for (const deadline = time.ranMs + 20_000; ; await time.wait(50)) {
+    try {
+      return check();
+    } catch (error) {
+      if (time.ranMs > deadline) throw error;
+    }
+  }
+}
 
 /** What a disk would hold if the power failed now. */
 async function imageOf(store: MemoryStore): Promise<MemoryStore> {
-  const image = createMemoryStore();
+  const image = createStore();
   for await (const entries of store.scan({ from: new Uint8Array(0), to: Uint8Array.of(0xff) }))
     await image.commit(entries.map(({ key, value }) => ({ kind: 'put', key, value })));
   return image;
@@ -37,12 +59,12 @@ async function imageOf(store: MemoryStore): Promise<MemoryStore> {
 
 test('a write that was acknowledged, but not applied before a crash, is there after the node left its region', async () => {
   const disk = { syncMs: 0 };
-  const store = createMemoryStore({ sync: () => pause(disk.syncMs) });
+  const store = createStore(() => time.wait(disk.syncMs));
   const node = await open(store, 'seoul');
   node.region.start();
-  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await until(() => expect(node.region.standing().leader).toBe('n1'));
   await write(node.databases.get('notes'), 'first', { n: 1 });
-  await expect.poll(() => bodyValue(node.databases.get('notes'), 'first')).toEqual({ n: 1 });
+  await until(() => expect(bodyValue(node.databases.get('notes'), 'first')).toEqual({ n: 1 }));
   disk.syncMs = 100;
   await write(node.databases.get('notes'), 'last', { n: 2 });
   const image = imageOf(store);
@@ -56,26 +78,26 @@ test('a write that was acknowledged, but not applied before a crash, is there af
 
 test('a write that was acknowledged, but not applied before a crash, is in the replica that a drop keeps', async () => {
   const disk = { syncMs: 0 };
-  const store = createMemoryStore({ sync: () => pause(disk.syncMs) });
+  const store = createStore(() => time.wait(disk.syncMs));
   const node = await open(store, 'seoul');
   node.region.start();
-  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await until(() => expect(node.region.standing().leader).toBe('n1'));
   await node.region.leadership.readBarrier();
   disk.syncMs = 100;
   await write(node.databases.get('notes'), 'late', { n: 1 });
   const image = await imageOf(store);
   disk.syncMs = 0;
-  const databases = await openTestDatabases(image);
+  const databases = await openTestDatabases(image, time);
   expect(bodyValue(databases.get('notes'), 'late')).toBeUndefined();
   await applyRestTo({ store: image, databases }, 'notes');
   expect(bodyValue(databases.get('notes'), 'late')).toEqual({ n: 1 });
 });
 
 test('a write to a database that the node had heard of just before a crash is there after it left its region', async () => {
-  const store = createMemoryStore();
+  const store = createStore();
   const node = await open(store, 'seoul');
   node.region.start();
-  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await until(() => expect(node.region.standing().leader).toBe('n1'));
   const before = await imageOf(store);
   await node.createDatabase('new');
   await write(node.databases.get('new'), 'first', { n: 1 });
@@ -83,48 +105,46 @@ test('a write to a database that the node had heard of just before a crash is th
   for (const log of [logRange(1), logRange(2)])
     for await (const entries of store.scan(log))
       await before.commit(entries.map(({ key, value }) => ({ kind: 'put', key, value })));
-  const restarted = await open(before, 'oregon', 'n1', pause(100));
+  const restarted = await open(before, 'oregon', 'n1', time.wait(100));
   restarted.region.start();
-  await expect.poll(() => restarted.region.id()).toBeUndefined();
-  await expect.poll(() => restarted.databases.has('new')).toBe(true);
+  await until(() => expect(restarted.region.id()).toBeUndefined());
+  await until(() => expect(restarted.databases.has('new')).toBe(true));
   expect(bodyValue(restarted.databases.get('new'), 'first')).toEqual({ n: 1 });
 });
 
 test('a node whose disk is full when it gives way to a larger group goes on once there is room', async () => {
   const disk = { isFull: false };
-  const store = createMemoryStore({
-    sync: async () => {
-      if (disk.isFull) throw failure('insufficient_storage');
-    },
+  const store = createStore(async () => {
+    if (disk.isFull) throw failure('insufficient_storage');
   });
   const node = await open(store, 'seoul');
   node.region.start();
-  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await until(() => expect(node.region.standing().leader).toBe('n1'));
   await write(node.databases.get('notes'), 'before', { n: 1 });
-  await expect.poll(() => bodyValue(node.databases.get('notes'), 'before')).toEqual({ n: 1 });
+  await until(() => expect(bodyValue(node.databases.get('notes'), 'before')).toEqual({ n: 1 }));
   disk.isFull = true;
   node.other = { region: 'seoul', group: 'n2#b', members: ['n2', 'n3'], leader: 'n2' };
-  await expect.poll(() => node.region.standing().group).toBeUndefined();
+  await until(() => expect(node.region.standing().group).toBeUndefined());
   disk.isFull = false;
-  await expect.poll(() => node.region.standing().group).toBe('n2#b');
+  await until(() => expect(node.region.standing().group).toBe('n2#b'));
   // The others do not answer, so the node cannot enter their group yet. It takes writes by itself.
   expect(node.region.id()).toBeUndefined();
   await write(node.databases.get('notes'), 'after', { n: 2 });
 });
 
 async function openRegion(second: MemoryStore) {
-  const n1 = await open(createMemoryStore(), 'seoul');
+  const n1 = await open(createStore(), 'seoul');
   const n2 = await open(second, 'seoul', 'n2');
   n1.region.start();
   n2.region.start();
   const voters = () => n1.region.status()?.members.filter(({ kind }) => kind === 'voter').length;
-  await expect.poll(voters).toBe(2);
-  await expect.poll(() => n1.region.standing().leader).toBe('n1');
+  await until(() => expect(voters()).toBe(2));
+  await until(() => expect(n1.region.standing().leader).toBe('n1'));
   return { n1, n2, voters };
 }
 
 test('the members of a region keep the same marks, and forget old branches only when all of them can', async () => {
-  const { n1, n2 } = await openRegion(createMemoryStore());
+  const { n1, n2 } = await openRegion(createStore());
   const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
   for (const database of [leader, follower]) {
     const change = { resolver: 'merge', revisionsLimit: 10 } as const;
@@ -137,7 +157,7 @@ test('the members of a region keep the same marks, and forget old branches only 
     await leader.insert([line]);
     await leader.insert([{ ...line, marks: `[${generation}]` }]);
     for (const database of [leader, follower])
-      await expect.poll(() => database.marksOf(line)).toBe(`[${generation}]`);
+      await until(() => expect(database.marksOf(line)).toBe(`[${generation}]`));
     expect([follower.place, follower.history('busy', 100)]).toEqual([
       leader.place,
       leader.history('busy', 100),
@@ -152,31 +172,31 @@ test('the members of a region keep the same marks, and forget old branches only 
 });
 
 test('a side that arrives in a region is merged in the same entry, so that no member shows it alone', async () => {
-  const { n1, n2 } = await openRegion(createMemoryStore());
+  const { n1, n2 } = await openRegion(createStore());
   const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
   for (const database of [leader, follower])
     await database.submit((turn) => changeSettingsInTurn(turn, { resolver: 'merge' }, database.inTurn));
   await leader.insert([arrival('plan', 1, ['root'], {}), arrival('plan', 2, ['a', 'root'], { a: 1 })]);
-  await expect.poll(() => bodyValue(follower, 'plan')).toEqual({ a: 1 });
+  await until(() => expect(bodyValue(follower, 'plan')).toEqual({ a: 1 }));
   const { lastEntry } = follower;
   await leader.insert([arrival('plan', 2, ['b', 'root'], { b: 1 })]);
   for (const database of [leader, follower])
-    await expect.poll(() => bodyValue(database, 'plan')).toEqual({ a: 1, b: 1 });
+    await until(() => expect(bodyValue(database, 'plan')).toEqual({ a: 1, b: 1 }));
   expect([follower.lastEntry, follower.place]).toEqual([lastEntry! + 1, leader.place]);
 });
 
 test('the last node of a region takes writes although the others went to another region', async () => {
-  const store = createMemoryStore();
+  const store = createStore();
   const { n1, n2 } = await openRegion(store);
   await write(n1.databases.get('notes'), 'before', {});
-  await expect.poll(() => bodyValue(n2.databases.get('notes'), 'before')).toEqual({});
+  await until(() => expect(bodyValue(n2.databases.get('notes'), 'before')).toEqual({}));
   await n2.close();
   // A node that still leads would remove the other one, and keep its group.
-  await expect.poll(() => n1.region.standing().leader).toBeUndefined();
+  await until(() => expect(n1.region.standing().leader).toBeUndefined());
   const moved = await open(store, 'oregon', 'n2');
   moved.region.start();
   await write(moved.databases.get('notes'), 'in-oregon', {});
-  await expect.poll(() => n1.region.id()).toBeUndefined();
+  await until(() => expect(n1.region.id()).toBeUndefined());
   await write(n1.databases.get('notes'), 'in-seoul', {});
   expect(bodyValue(n1.databases.get('notes'), 'before')).toEqual({});
 });
@@ -184,17 +204,17 @@ test('the last node of a region takes writes although the others went to another
 test.each(['n1', 'n2'] as const)(
   'a region of two goes on with what the other node has when %s comes back with an empty disk',
   async (wiped) => {
-    const { n1, n2 } = await openRegion(createMemoryStore());
+    const { n1, n2 } = await openRegion(createStore());
     const [lost, intact] = wiped === 'n1' ? [n1, n2] : [n2, n1];
     await write(n1.databases.get('notes'), 'before', {});
-    await expect.poll(() => bodyValue(intact.databases.get('notes'), 'before')).toEqual({});
+    await until(() => expect(bodyValue(intact.databases.get('notes'), 'before')).toEqual({}));
     const { group } = intact.region.standing();
     await lost.close();
-    const empty = await open(createMemoryStore(), 'seoul', wiped);
+    const empty = await open(createStore(), 'seoul', wiped);
     empty.region.start();
     const standings = () => [intact, empty].map((node) => node.region.standing());
     const isNew = (standing: RegionStanding) => standing.leader !== undefined && standing.group !== group;
-    await expect.poll(() => standings().every(isNew)).toBe(true);
+    await until(() => expect(standings().every(isNew)).toBe(true));
     const [one, other] = standings();
     expect(other?.group).toBe(one?.group);
     // If the empty node founds the new group, the other one brings its documents along.
@@ -204,13 +224,13 @@ test.each(['n1', 'n2'] as const)(
     );
     await write((one?.leader === wiped ? empty : intact).databases.get('notes'), 'after', {});
     for (const node of [intact, empty])
-      await expect.poll(() => bodyValue(node.databases.get('notes'), 'after')).toEqual({});
+      await until(() => expect(bodyValue(node.databases.get('notes'), 'after')).toEqual({}));
   },
 );
 
 /** Opens n1, which waits to be taken into the group of n2. */
 async function openWaiting() {
-  const store = createMemoryStore();
+  const store = createStore();
   const group = nodeIdOf('n2', 'b'.repeat(32));
   const record = { cluster: 'c'.repeat(32), name: 'seoul', group, member: 'a'.repeat(32), through: ['n2'] };
   await store.commit([regionOperation(record)]);
@@ -224,20 +244,20 @@ test('two emptied nodes do not wait for each other to be taken into a group that
   const { group, node } = await openWaiting();
   node.other = { region: 'seoul', group, members: [], leader: undefined };
   node.region.start();
-  await expect.poll(() => node.region.standing().leader).toBe('n1');
+  await until(() => expect(node.region.standing().leader).toBe('n1'));
 });
 
 test('a node does not join again the group that a removed node named last', async () => {
   const { group, node } = await openWaiting();
   node.other = { region: 'seoul', group, members: ['n2'], leader: 'n2' };
   node.region.start();
-  await expect.poll(() => node.region.isPresent('n2')).toBe(true);
+  await until(() => expect(node.region.isPresent('n2')).toBe(true));
   node.removeOther();
-  await expect.poll(() => node.region.standing().group).toBeUndefined();
+  await until(() => expect(node.region.standing().group).toBeUndefined());
   const groups: unknown[] = [];
   node.region.onChange(() => groups.push(node.region.standing().group));
   // Leaving tells of a change twice, so the third call belongs to a later round.
-  await expect.poll(() => groups.length).toBeGreaterThan(2);
+  await until(() => expect(groups.length).toBeGreaterThan(2));
   expect(groups).not.toContain(group);
 });
 
@@ -245,12 +265,12 @@ test('a node goes on by itself when the one through which it entered a region wa
   const { node } = await openWaiting();
   node.removeOther();
   node.region.start();
-  await expect.poll(() => node.region.standing().group).toBeUndefined();
+  await until(() => expect(node.region.standing().group).toBeUndefined());
   await write(node.databases.get('notes'), 'after', {});
 });
 
 test('a node that a forced leader left behind stays in its region, until the region lacks its vote', async () => {
-  const { n1, n2 } = await openRegion(createMemoryStore());
+  const { n1, n2 } = await openRegion(createStore());
   const disks = () => n1.region.status()?.members.map(({ id, kind }) => `${id} ${kind}`);
   const before = disks();
   n1.leaveOtherBehind();
@@ -260,14 +280,14 @@ test('a node that a forced leader left behind stays in its region, until the reg
     if (kind === 65) rounds += 1;
     return answer(from, kind, bytes);
   };
-  await expect.poll(() => rounds).toBeGreaterThan(1);
+  await until(() => expect(rounds).toBeGreaterThan(1));
   expect(disks()).toEqual(before);
   await n2.close();
-  await expect.poll(() => n1.region.status()?.members.length ?? 1).toBe(1);
+  await until(() => expect(n1.region.status()?.members.length ?? 1).toBe(1));
 });
 
 test('a node that is too busy to say its region stays in it, and one that was removed comes back', async () => {
-  const { n1, n2, voters } = await openRegion(createMemoryStore());
+  const { n1, n2, voters } = await openRegion(createStore());
   const { answer } = n2;
   let refused = 0;
   n2.answer = (from, kind, bytes) => {
@@ -275,13 +295,13 @@ test('a node that is too busy to say its region stays in it, and one that was re
     refused += 1;
     throw new PeerRequestError('refused', 'not_delivered', 'n2: it has too much to do for this peer already');
   };
-  await expect.poll(() => refused).toBeGreaterThan(2);
+  await until(() => expect(refused).toBeGreaterThan(2));
   expect(voters()).toBe(2);
   n2.answer = (from, kind, bytes) =>
     kind === 65 ? Buffer.from(JSON.stringify({ members: [] })) : answer(from, kind, bytes);
-  await expect.poll(voters).toBe(1);
+  await until(() => expect(voters()).toBe(1));
   n2.answer = answer;
-  await expect.poll(voters).toBe(2);
+  await until(() => expect(voters()).toBe(2));
   await write(n1.databases.get('notes'), 'after', {});
-  await expect.poll(() => bodyValue(n2.databases.get('notes'), 'after')).toEqual({});
+  await until(() => expect(bodyValue(n2.databases.get('notes'), 'after')).toEqual({}));
 });

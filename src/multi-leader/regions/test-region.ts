@@ -17,7 +17,7 @@ import { piecesOf } from '../../peers/peer-frames.ts';
 import { type LinkState, PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { noPeers } from '../../peers/peer-transport.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
+import type { Clock } from '../../runtime/ports.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
 import type { RegionStanding } from '../core/regions.ts';
@@ -55,6 +55,7 @@ const running = new Map<string, RegionNode>();
  * @param isHeard resolves when the node hears how far the cluster's log is committed
  */
 export async function openRegionNode(
+  clock: Clock,
   store: MemoryStore,
   name: string | undefined,
   self: 'n1' | 'n2' = 'n1',
@@ -86,13 +87,13 @@ export async function openRegionNode(
   const common = {
     self,
     store,
-    clock: systemClock,
+    clock,
     random: systemRandom,
     log: { info: () => {}, warn: () => {}, error: () => {} },
     settings: { retryMs: 10 },
   };
   const inbox = new Inbox(self);
-  const databases = testDatabases(store);
+  const databases = testDatabases(store, clock);
   const region = new Region({
     ...common,
     inbox,
