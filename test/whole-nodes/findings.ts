@@ -4,4 +4,6 @@ export const findings: Readonly<Record<string, string>> = {
   'a node that restarts with a rule for conflicts logs an error': '7 restart:9094+5',
   'a restored copy merges conflicts before it has its validation function':
     '6 write:8877+196 write:2511+2135 backup:8361+1037',
+  'a bootstrapping leaderless replica takes a write that the validation function forbids':
+    '120 grow:8579+2070 cut:5510+899 write:6476+383',
 };

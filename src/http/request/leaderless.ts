@@ -67,7 +67,7 @@ export function settleLeaderless(
   const wish = quorumWish(exchange, place);
   if (!place.isOwner && exchange.takeOver !== undefined) throw noReplica(place);
   if (!place.isWhole && exchange.takeOver !== undefined) throw notWhole();
-  if (!place.isOwner || (!place.isWhole && readsWholeReplica(exchange, access)))
+  if (!place.isOwner || (!place.isWhole && needsWholeReplica(exchange, access)))
     return passOn(exchange, leaderless, { name, place });
   switch (access) {
     case 'write':
@@ -87,10 +87,13 @@ export function settleLeaderless(
   }
 }
 
-/** Whether one replica answers for all documents, as in lists, feeds and queries. */
-function readsWholeReplica(exchange: Exchange, access: DatabaseAccess): boolean {
+/**
+ * Whether the request relies on all documents of one replica. Lists, feeds and queries do. So does a write, because a replica that is
+ * bootstrapping may lack a validation function.
+ */
+function needsWholeReplica(exchange: Exchange, access: DatabaseAccess): boolean {
   const [second = ''] = (exchange.segments[1] ?? '').split('/', 1);
-  return access === 'read' && documentId(exchange) === undefined && !ofOneReplica.has(second);
+  return access !== 'neither' && documentId(exchange) === undefined && !ofOneReplica.has(second);
 }
 
 /**
@@ -125,7 +128,7 @@ function aloneTerms(exchange: Exchange, place: LeaderlessPlace, access: Database
   const { n } = place.settings;
   const { name } = exchange.services.node;
   const isRead = access === 'read';
-  const needsAll = documentId(exchange) !== undefined || readsWholeReplica(exchange, access);
+  const needsAll = documentId(exchange) !== undefined || needsWholeReplica(exchange, access);
   if (needsAll && !place.isWhole) throw notWhole();
   if (isRead) return readTerms(`eventual; r=1/${n}; ${name}`);
   return {
@@ -137,7 +140,7 @@ function aloneTerms(exchange: Exchange, place: LeaderlessPlace, access: Database
 function notWhole(): TercetError {
   return failure(
     'service_unavailable',
-    'The disk of this replica was lost, and it does not have again yet all that it acknowledged.',
+    'This replica is bootstrapping, and has only a part of the database: ask another owner.',
   );
 }
 
@@ -274,8 +277,10 @@ async function passOn(
   { name, place }: { readonly name: string; readonly place: LeaderlessPlace },
 ): Promise<Settled> {
   const { forwarder } = exchange.shared;
-  if (forwarder === undefined || exchange.header(forwardedHeader) !== undefined)
-    throw place.isOwner ? notWhole() : noReplica(place);
+  const refusal = () => (place.isOwner ? notWhole() : noReplica(place));
+  if (forwarder === undefined) throw refusal();
+  // This error makes the node that has forwarded the request ask the next owner.
+  if (exchange.header(forwardedHeader) !== undefined) throw failure('not_leader', refusal().reason);
   const reachable = leaderless.reachableOwners(name);
   const isRepeatable = await holdSmallBody(exchange);
   for (const owner of reachable) {
