@@ -44,6 +44,20 @@ describe('addresses of nodes', () => {
     expect(addresses.peers()).toEqual([at('n7', 7), at('n2', 2)]);
   });
 
+  it('are learned from a node that dials only while this one joins, or if other members have named it', () => {
+    const { addresses } = open([at('n7', 7)]);
+    const names = () => addresses.peers().map(({ name }) => name);
+    addresses.dialledBy(at('n8', 8));
+    addresses.setMembers([at('n7', 7)]);
+    expect(names()).toEqual(['n7', 'n8', 'n2']);
+    addresses.setMembers([at('n1', 1), at('n7', 7)]);
+    addresses.expect(['n1', 'n7', 'n9']);
+    for (const stranger of [at('n8', 8), at('n9', 9)]) addresses.dialledBy(stranger);
+    expect(names()).toEqual(['n7', 'n9', 'n2']);
+    addresses.expect([]);
+    expect(names()).toEqual(['n7', 'n2']);
+  });
+
   it('tell apart who may hold documents: members, this node among them, but no witness and nobody invited', () => {
     const { addresses } = open();
     addresses.invite(at('n4', 4));

@@ -5,7 +5,8 @@
  *   2. the members of the group
  *   3. nodes that the group is about to take in
  *   4. nodes that a forced membership left behind, which could not find the group again otherwise
- *   5. the cluster that this node was told to join, until it is a member. A member keeps that address until the group has one for it
+ *   5. the cluster that this node was told to join, until it is a member, and unknown nodes that dial this one and may be its leader.
+ *      A member keeps that address until the group has one for it
  *
  * A node may answer at an address of its own that none of these sources has. That one then counts until this node restarts.
  *
@@ -45,22 +46,26 @@ type Listener = (change: PeerChange) => void;
 export class Addresses {
   readonly #self: string;
   readonly #fixed: ReadonlyMap<string, string>;
-  readonly #learned: ReadonlyMap<string, string>;
+  readonly #learned: Map<string, string>;
   readonly #listeners = new Set<Listener>();
   readonly #invited = new Map<string, string>();
   readonly #moved = new Map<string, string>();
   #members: ReadonlyMap<string, string> = new Map();
   #leftBehind: ReadonlyMap<string, string> = new Map();
   #memberNames: readonly string[] = [];
+  #expected: readonly string[] = [];
   #replicaNodes: readonly string[] = [];
   #own: string | undefined;
+  /** Whether this node was told to join a cluster, and has not been among its members since it started. */
+  #isJoining: boolean;
   #known: ReadonlyMap<string, string>;
 
   constructor({ self, url, fixed, learned }: AddressesOptions) {
     this.#self = self;
     this.#own = url;
     this.#fixed = mapOf(fixed);
-    this.#learned = mapOf(learned);
+    this.#learned = new Map(mapOf(learned));
+    this.#isJoining = learned.length > 0;
     this.#known = this.#evaluated();
   }
 
@@ -104,6 +109,7 @@ export class Addresses {
     if (names.join() !== this.#replicaNodes.join()) this.#replicaNodes = names;
     this.#members = reachable(members);
     this.#memberNames = members.map(({ name }) => name);
+    if (this.#memberNames.includes(this.#self)) this.#isJoining = false;
     this.#leftBehind = reachable(leftBehind);
     for (const { name } of members) this.#invited.delete(name);
     this.#evaluate();
@@ -112,6 +118,19 @@ export class Addresses {
   /** Makes a node reachable that is about to become a member. */
   invite({ name, url }: Peer): void {
     this.#invited.set(name, url);
+    this.#evaluate();
+  }
+
+  /** Sets the names of members of which this node has heard from other members, and which its own log may still lack. */
+  expect(names: readonly string[]): void {
+    this.#expected = names;
+    this.#evaluate();
+  }
+
+  /** Notes an unknown node that has dialled this one and has proved the secret. It becomes a peer if it may be the leader. */
+  dialledBy({ name, url }: Peer): void {
+    if (!this.#mayBeMember(name)) return;
+    this.#learned.set(name, url);
     this.#evaluate();
   }
 
@@ -127,11 +146,14 @@ export class Addresses {
     this.#evaluate();
   }
 
+  /** A joining node cannot tell: the node at `--join` may have known only some members, and the members may have changed since. */
+  #mayBeMember(name: string): boolean {
+    return this.#isJoining || this.#memberNames.includes(name) || this.#expected.includes(name);
+  }
+
   #evaluated(): ReadonlyMap<string, string> {
     // A founder logs its address after the entry that takes the second node in. That node must not refuse its leader in between.
-    const learned = [...this.#learned].filter(
-      ([name]) => this.#members.size === 0 || this.#memberNames.includes(name),
-    );
+    const learned = [...this.#learned].filter(([name]) => this.#mayBeMember(name));
     const known = new Map([
       ...learned,
       ...this.#leftBehind,

@@ -19,8 +19,11 @@ export function followMembers(
     for (const peer of added) transport.addPeer(peer);
     for (const { name } of removed) void transport.removePeer(name);
   });
-  const learn = ({ leftBehind, members, stopped }: GroupStatus): void => {
-    if (!stopped) addresses.setMembers(members, leftBehind);
+  const learn = ({ leader, leftBehind, members, stopped }: GroupStatus): void => {
+    if (stopped) return;
+    addresses.setMembers(members, leftBehind);
+    // A leader that the own log names brings all other members.
+    if (members.some(({ name }) => name === leader)) addresses.expect([]);
   };
   learn(group.status());
   group.onChange(learn);

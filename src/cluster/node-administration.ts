@@ -166,7 +166,8 @@ export class NodeAdministration implements ClusterNodes {
     for (;;) {
       const state = transport.linkState(name);
       if (state.kind === 'up') return;
-      const patienceMs = state.kind !== 'down' ? meetingMsMax : state.isRefused ? 0 : startingMsMax;
+      const isUnderWay = state.kind !== 'down' || state.isPassing === true;
+      const patienceMs = isUnderWay ? meetingMsMax : state.isRefused ? 0 : startingMsMax;
       if (clock.monotonic() - invitedAt >= patienceMs) {
         const why = state.kind === 'down' ? state.reason : 'it does not answer';
         throw failure(

@@ -67,6 +67,8 @@ export async function openCluster(
     diskUuid,
     peers,
     mayFound,
+    contacts: () => addresses.peers().map(({ name }) => name),
+    onNewerMembers: (names) => addresses.expect(names),
     urlOf: (name) => addresses.urlOf(name),
     askMembership: async (peer) => {
       const url = addresses.urlOfPeer(peer);

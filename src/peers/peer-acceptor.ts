@@ -22,6 +22,7 @@ import {
 import {
   acceptanceHead,
   answerToProve,
+  type JudgeContext,
   type Judgement,
   judge,
   type PeerProver,
@@ -62,7 +63,7 @@ export interface PeerAcceptorOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly limits: PeerLimits;
-  readonly isPeer: (name: string) => boolean;
+  readonly isPeer: JudgeContext['isPeer'];
   readonly onMessage: MessageHandler;
   readonly onRequest: RequestHandler;
   /** Called when the peer has just asked for a stream. */

@@ -11,6 +11,7 @@ import { tlsReason } from '../runtime/tls-errors.ts';
 import {
   answerToProve,
   type Invitation,
+  justStarted,
   namesRetiredVersion,
   type PeerProver,
   proofHeader,
@@ -32,8 +33,13 @@ export interface DialOptions {
 
 export type DialOutcome =
   | { readonly kind: 'open'; readonly socket: Socket; readonly head: Buffer; readonly version: string }
-  /** The peer answered and refused. Further attempts cannot succeed until a person changes something. */
-  | { readonly kind: 'refused'; readonly reason: string; readonly isTooOld?: boolean }
+  /** The peer answered and refused. Unless the refusal `isPassing`, further attempts fail until a person changes something. */
+  | {
+      readonly kind: 'refused';
+      readonly reason: string;
+      readonly isTooOld?: boolean;
+      readonly isPassing?: true;
+    }
   | { readonly kind: 'unreachable'; readonly reason: string };
 
 /**
@@ -86,8 +92,13 @@ function offer(
   });
   request.on('response', (answer) => {
     const isTooOld = answer.statusCode === 426 && namesRetiredVersion(answer.headers.upgrade);
-    readRefusal(answer, (reason) =>
-      settle({ kind: 'refused', reason: isTooOld ? whyTooOld(invitation.to) : reason, isTooOld }),
+    readRefusal(answer, ({ error, reason }) =>
+      settle({
+        kind: 'refused',
+        reason: isTooOld ? whyTooOld(invitation.to) : `${answer.statusCode}: ${reason}`,
+        isTooOld,
+        ...(error === justStarted && { isPassing: true }),
+      }),
     );
   });
   request.on('error', (error: NodeJS.ErrnoException) => {
@@ -123,7 +134,12 @@ function whyNotTrusted(
   return outcome.node === to ? undefined : `It is ${outcome.node}, not ${to}.`;
 }
 
-function readRefusal(answer: IncomingMessage, done: (reason: string) => void): void {
+interface ToldRefusal {
+  readonly error?: unknown;
+  readonly reason: string;
+}
+
+function readRefusal(answer: IncomingMessage, done: (refusal: ToldRefusal) => void): void {
   let text = '';
   answer.setEncoding('utf8');
   answer.on('data', (chunk: string) => {
@@ -132,14 +148,14 @@ function readRefusal(answer: IncomingMessage, done: (reason: string) => void): v
   });
   // If the answer is cut off, `close` follows, and the text so far is the reason.
   answer.on('error', () => answer.destroy());
-  answer.on('close', () => done(`${answer.statusCode}: ${reasonIn(text)}`));
+  answer.on('close', () => done(refusalIn(text)));
 }
 
-function reasonIn(text: string): string {
+function refusalIn(text: string): ToldRefusal {
   try {
-    const { reason } = JSON.parse(text) as { reason?: unknown };
-    return typeof reason === 'string' ? reason : 'no reason was given';
+    const { error, reason } = JSON.parse(text) as { error?: unknown; reason?: unknown };
+    return { error, reason: typeof reason === 'string' ? reason : 'no reason was given' };
   } catch {
-    return 'it is not a node of Tercet';
+    return { reason: 'it is not a node of Tercet' };
   }
 }

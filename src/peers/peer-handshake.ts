@@ -24,6 +24,9 @@ const peerPath = '/_peer';
 /** The header of src/access/peer-proof.ts. */
 export const proofHeader = 'tercet-peer';
 
+/** The code of a refusal that ends by itself, when the peer's clock has passed the start of the refusing node. */
+export const justStarted = 'just_started';
+
 export interface ProvenRequest {
   readonly method: string;
   readonly target: string;
@@ -91,7 +94,8 @@ export interface JudgeContext {
   readonly self: string;
   readonly cluster: string;
   readonly prover: PeerProver;
-  readonly isPeer: (name: string) => boolean;
+  /** Asked only about a node that has proved the secret. `at` is the address that the node reports. */
+  readonly isPeer: (name: string, at: string | undefined) => boolean;
   /** The address of another running process with that name. Undefined: none is known. */
   readonly otherCalled: (name: string, process: string) => string | undefined;
 }
@@ -113,6 +117,7 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
   if (proof === undefined)
     return refused(401, 'unauthorized', 'The peer did not prove that it has the secret.');
   const proven = prover.check(proof, { method, target });
+  if (proven.kind === 'before_start') return refused(401, justStarted, whyNotProven(proven));
   if (proven.kind !== 'proven') return refused(401, 'unauthorized', whyNotProven(proven));
   const asked = new URLSearchParams(query);
   const from = asked.get('from') ?? '';
@@ -127,7 +132,8 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
     const reason = `This cluster is ${cluster}, the peer's is ${shown(asked.get('cluster'))}: if one of the two ran alone before, start it with an empty data directory; else give all nodes the same --cluster.`;
     return refused(409, 'wrong_cluster', reason);
   }
-  if (!isPeer(from))
+  const at = asked.get('at') ?? undefined;
+  if (!isPeer(from, at))
     return refused(
       403,
       'forbidden',
@@ -142,8 +148,7 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
       `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`,
     );
   const version = tokensOf(upgrade).find((token) => peerVersions.includes(token) || token === pulseVersion);
-  if (version !== undefined)
-    return { kind: 'accepted', peer: from, process, at: asked.get('at') ?? undefined, version, proof };
+  if (version !== undefined) return { kind: 'accepted', peer: from, process, at, version, proof };
   const reason = namesRetiredVersion(upgrade)
     ? whyTooOld(from)
     : `This node speaks ${peerVersions.join(', ')}: update the older of the two.`;

@@ -36,13 +36,14 @@ export type LinkState =
   /** `sinceMs`: milliseconds since 1970. `isOldest`: the peer speaks the oldest version; see peer-versions.ts. */
   | { readonly kind: 'up'; readonly sinceMs: number; readonly isOldest?: true }
   /**
-   * `isRefused`: the peer answered and refused the stream, so a person has to change something. `isTooOld`: the cause is
-   * the peer's release. `isGone`: the peer's machine answered that no process listens there.
+   * `isRefused`: the peer answered and refused the stream, so a person has to change something, unless the refusal `isPassing`.
+   * `isTooOld`: the cause is the peer's release. `isGone`: the peer's machine answered that no process listens there.
    */
   | {
       readonly kind: 'down';
       readonly reason: string;
       readonly isRefused: boolean;
+      readonly isPassing?: true;
       readonly isTooOld?: boolean;
       readonly isGone?: boolean;
     };

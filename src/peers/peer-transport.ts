@@ -61,6 +61,8 @@ export interface PeerTransportOptions {
   readonly trust?: Trust;
   /** Called when a peer answers at another address than the known one. */
   readonly onMoved?: (peer: PeerAddress) => void;
+  /** Called when a node that is no peer has proved the secret. Its stream is accepted if the callback adds it as a peer. */
+  readonly onStranger?: (stranger: PeerAddress) => void;
   readonly onState?: (peer: string, state: LinkState) => void;
   readonly onPulseStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
@@ -120,7 +122,10 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
   const acceptor = new PeerAcceptor({
     ...options,
     limits,
-    isPeer: (name) => links.has(name),
+    isPeer: (name, url) => {
+      if (!links.has(name) && url !== undefined) options.onStranger?.({ name, url });
+      return links.has(name);
+    },
     onHeard: (peer, at) => links.get(peer)?.heard(at),
     afterDial: (peer, callback) => links.get(peer)?.afterDial(callback),
   });

@@ -7,6 +7,7 @@ import { type Asker, askAgain, askForNodes } from '../cluster/peer-questions.ts'
 import {
   limits as defaultLimits,
   type NodeSettings,
+  nodeUrl,
   OptionsError,
   type Peer,
   peersInTheOpen,
@@ -148,6 +149,10 @@ function createTransport(
         'a peer is at another address now: correct --peers where it is named there',
       );
       addresses.found(peer);
+    },
+    onStranger: (stranger) => {
+      const url = nodeUrl(stranger.url);
+      if (url !== undefined) addresses.dialledBy({ name: stranger.name, url });
     },
     prover: { prove: (request) => provePeer(secret, name, request, clock.now()), check },
     onState: (peer, state) => {

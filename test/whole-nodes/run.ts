@@ -25,7 +25,10 @@ export interface Outcome {
   readonly passedMs: number;
 }
 
-export async function runPlan(plan: Plan): Promise<Outcome> {
+/** Work that comes before the steps of a plan, for an order of events that steps draw only rarely. */
+export type Prelude = (world: World) => Promise<void>;
+
+export async function runPlan(plan: Plan, prelude?: Prelude): Promise<Outcome> {
   const time = new HeldTime();
   const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
   const world = new World(time, plan.seed, layoutOf(plan.seed), directory);
@@ -33,7 +36,7 @@ export async function runPlan(plan: Plan): Promise<Outcome> {
   const releases = [holdProcess(time, new SeededRandom(plan.seed)), Operator.of(world).takeProcess()];
   process.on('uncaughtException', world.fail).on('unhandledRejection', world.fail);
   try {
-    await time.run(Promise.race([play(world, plan, met), world.broken])).catch(world.fail);
+    await time.run(Promise.race([play(world, plan, met, prelude), world.broken])).catch(world.fail);
     const [story, passedMs] = [[...world.story], time.monotonic()];
     await time.run(close(world)).catch(world.fail);
     const broken = await Promise.race([world.broken, undefined]).catch((error: BrokenPromise) => error);
@@ -45,8 +48,9 @@ export async function runPlan(plan: Plan): Promise<Outcome> {
   }
 }
 
-async function play(world: World, plan: Plan, met: Set<string>): Promise<void> {
+async function play(world: World, plan: Plan, met: Set<string>, prelude?: Prelude): Promise<void> {
   await setUp(world, layoutOf(plan.seed));
+  await prelude?.(world);
   const going = new Map<Promise<void>, string>();
   for (const { delayMs, kind, seed } of plan.steps) {
     await world.time.wait(delayMs);

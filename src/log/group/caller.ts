@@ -137,7 +137,7 @@ export class GroupCaller {
   }
 
   #arrivals(): Arrivals {
-    const { arriving, clock, isExpected, mayFound, peers } = this.#home.options;
+    const { arriving, clock, isExpected, mayFound, peers, promotesAll } = this.#home.options;
     // A node that may not found a group was given no names by an operator. It has only learned which nodes there are, and not
     // what they are to be.
     const named = mayFound === false ? [] : peers;
@@ -148,6 +148,7 @@ export class GroupCaller {
       asked: this.#asked,
       announced: arriving?.() ?? (awaitsAbsent ? named : []),
       awaitsAbsent,
+      promotesAll,
     };
   }
 }

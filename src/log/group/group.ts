@@ -209,6 +209,12 @@ export interface GroupOptions {
    * node founds. Default: no.
    */
   readonly hasState?: boolean;
+  /** The nodes that this one can reach at the moment. It may have learned of some after its start. */
+  readonly contacts?: () => readonly string[];
+  /** Called while no leader is heard, with the members that others report, if those are newer than the own log. One may be the leader. */
+  readonly onNewerMembers?: (names: readonly string[]) => void;
+  /** Whether every learner is on its way to a vote, because no operator promotes the members of this group. Default: no. */
+  readonly promotesAll?: boolean;
   /** Whether the group takes in this node when it asks. Default: the peers, unless this node may not found a group. */
   readonly isExpected?: (name: string) => boolean;
   /** The nodes for which a second voter waits (joining.ts). Default: the peers, and members that are expected back. */

@@ -208,7 +208,8 @@ export class GroupHome {
   /** Names of all other nodes that this one was told of, or that are or were members. */
   others(): readonly string[] {
     const { leftBehind = [], members } = this.status();
-    const names = [...this.options.peers, ...[...members, ...leftBehind].map(({ name }) => name)];
+    const { contacts, peers } = this.options;
+    const names = [...peers, ...(contacts?.() ?? []), ...[...members, ...leftBehind].map(({ name }) => name)];
     return [...new Set(names)].filter((name) => name !== this.options.self);
   }
 

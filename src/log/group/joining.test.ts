@@ -85,6 +85,15 @@ describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after t
   });
 });
 
+it.each([
+  ['that the leader does not expect', n3],
+  ['whose old disk was a learner', disk('n3', 2)],
+])('a group that no operator looks after promotes a learner %s', (_, node) => {
+  const group = groupLedBy([n1, n2, `${n3}:learner`]);
+  expect(ask(group, node, 6, { promotesAll: true })).toBe('already_so');
+  expect(known(group)).toEqual([`${n1} voter`, `${n2} voter`, `${node} voter`]);
+});
+
 it('a new node gets no vote while a silent voter would make the group depend on it', () => {
   const group = groupLedBy([n1, n2, n3]);
   crash(replicaOf(group, n3));

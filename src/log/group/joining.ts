@@ -47,6 +47,8 @@ export interface Arrivals {
   readonly announced: readonly string[];
   /** Whether a second voter also waits for nodes of the membership that do not answer. */
   readonly awaitsAbsent: boolean;
+  /** Whether every learner becomes a voter, also one that this leader does not expect, or whose old disk was a learner. */
+  readonly promotesAll?: boolean | undefined;
 }
 
 export function nextJoiningStep(raft: Raft, joining: Joining, arrivals: Arrivals): JoiningStep {
@@ -92,8 +94,9 @@ export function nextJoiningStep(raft: Raft, joining: Joining, arrivals: Arrivals
 function aimOf(
   membership: Membership,
   { id, was }: Joining,
-  { isExpected }: Arrivals,
+  { isExpected, promotesAll }: Arrivals,
 ): MemberKind | undefined {
+  if (promotesAll === true && memberOf(membership, id) !== undefined) return 'voter';
   return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nameOf(id)) ? 'voter' : undefined);
 }
 

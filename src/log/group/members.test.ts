@@ -34,6 +34,21 @@ describe('a group whose members come and go', () => {
     expect(back.group.status().id).toBe(leader.group.status().id);
   });
 
+  it('gives a vote to a learner that had stopped asking, if no operator promotes its members', async () => {
+    const members = await startMembers('n1', 'n2', 'n3');
+    const { group } = await leaderOf(members);
+    const learner = members.find((member) => member.group !== group)!;
+    const { disk, name } = learner;
+    const kindAt = (at: typeof group) => at.status().members.find((member) => member.name === name)?.kind;
+    expect(await group.removeMember(name)).toBe('committed');
+    expect(await group.addMember({ name, kind: 'learner' })).toBe('committed');
+    await until(() => expect(kindAt(learner.group)).toBe('learner'));
+    await learner.close();
+    const peers = members.map((member) => member.name).filter((other) => other !== name);
+    const back = await startMember({ name, peers, disk, promotesAll: true });
+    await until(() => expect(kindAt(back.group)).toBe('voter'));
+  });
+
   it('elects another leader when its leader is cut off, which learns of it afterwards', async () => {
     const members = await startMembers('n1', 'n2', 'n3');
     const leader = await leaderOf(members);

@@ -14,6 +14,8 @@
  * 3. The removal is forgotten when the process ends, and as soon as a leader is heard. A node that is taken in again under its
  *    old id gets the entry that says so.
  *
+ * The answers also name members that were added while this node was away. It would refuse such a leader as a stranger otherwise.
+ *
  * Left out: nodes that wait to be taken in, and nodes that know that a forced membership left them behind. Both ask to be taken
  * in by themselves (upkeep.ts).
  */
@@ -119,6 +121,13 @@ export class RemovalWatch {
 
   removal(raft: Raft): Removal | undefined {
     return this.#told.length === 0 ? undefined : removalOf(raft, this.#told);
+  }
+
+  /** Undefined: no answer is newer than the last membership in the log of this node. */
+  newerMembers({ memberships }: Pick<Raft, 'memberships'>): readonly NodeId[] | undefined {
+    const own = memberships.at(-1);
+    const newest = this.#told.reduce<ToldMembership | undefined>(newer, undefined);
+    return newest !== undefined && (own === undefined || isNewer(newest, own)) ? newest.members : undefined;
   }
 
   /** Call this when a leader is heard, or when there is nothing to ask. */

@@ -124,6 +124,7 @@ export interface MemberStart {
   readonly peers: readonly string[];
   readonly disk?: TestDisk;
   readonly mayFound?: boolean;
+  readonly promotesAll?: boolean;
   readonly settings?: Partial<GroupSettings>;
   readonly log?: Log;
 }
@@ -145,6 +146,7 @@ export async function startMember({
   peers,
   disk = createDisk(),
   mayFound = true,
+  promotesAll = false,
   settings,
   log,
 }: MemberStart): Promise<TestMember> {
@@ -175,6 +177,7 @@ export async function startMember({
     self: name,
     peers,
     mayFound,
+    promotesAll,
     transport: cutTransport,
     clock: systemClock,
     random: systemRandom,

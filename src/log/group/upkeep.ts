@@ -4,7 +4,7 @@
  *     no group known      found one, or find out which there is
  *     no replica          begin again when the disk takes writes
  *     waits to be in      ask the leader to be taken in one step further
- *     hears no leader     ask the others whether this node is still a member
+ *     hears no leader     ask the others who the members are, and whether this node is still one
  *     at another address  tell the others
  *     misses a peer       ask whether that peer is in another group
  *     otherwise           hand recovered entries over, and truncate the log where all members have it
@@ -68,7 +68,7 @@ export class GroupUpkeep extends BackgroundTask {
     if (this.#home.standing().leader !== undefined) {
       this.#home.removal.forget();
       await this.#home.recovered.offer();
-    } else if (!record.isJoining) await this.#askWhetherRemoved(record);
+    } else await this.#askForMembers(replica, record);
     if (!this.isClosed) this.#truncate(replica);
     await this.#askWhetherSplit(record);
   }
@@ -76,7 +76,7 @@ export class GroupUpkeep extends BackgroundTask {
   async #findGroup(): Promise<void> {
     const { id, options } = this.#home;
     const { names } = this.#caller;
-    const answers = await Promise.all(options.peers.map((peer) => this.#caller.hello(peer)));
+    const answers = await Promise.all(this.#home.others().map((peer) => this.#caller.hello(peer)));
     if (this.isClosed) return;
     const hellos = answers.filter((hello) => hello !== undefined);
     this.#splits.greeted(hellos);
@@ -108,7 +108,8 @@ export class GroupUpkeep extends BackgroundTask {
     // The next leader may take back a step that is not committed, and this node has to ask for it again then.
     const isFinal = isMembershipCommitted(replica.raft);
     if (member !== undefined && !fencedOut) await this.#announce(replica);
-    if (isIn || !(record.isJoining || fencedOut)) {
+    const lacksVote = options.promotesAll === true && member?.kind === 'learner';
+    if (isIn || !(record.isJoining || fencedOut || lacksVote)) {
       if (record.isJoining && isFinal) await this.#home.changeRecord(settled(record));
       return;
     }
@@ -121,16 +122,18 @@ export class GroupUpkeep extends BackgroundTask {
     if (outcome === 'no_majority')
       this.#report('this node gets its vote once the group can do without it: another node is missing');
     // A learner that is to stay a learner has arrived.
-    const hasArrived = outcome === 'already_so';
+    const hasArrived = outcome === 'already_so' && !lacksVote;
     // The node was taken in, and removed again before it asked for the next step.
     const wasRemoved = outcome === 'no_such_member' && this.#home.committedMembership() !== undefined;
     if (hasArrived || wasRemoved) await this.#home.changeRecord(settled(record));
   }
 
-  async #askWhetherRemoved({ founders }: GroupRecord): Promise<void> {
-    const { log } = this.#home.options;
+  async #askForMembers(replica: GroupReplica, { founders }: GroupRecord): Promise<void> {
+    const { log, onNewerMembers } = this.#home.options;
     const before = this.#home.standing().removal;
     await this.#home.removal.evaluate(founders);
+    const newer = this.#home.removal.newerMembers(replica.raft);
+    if (newer !== undefined) onNewerMembers?.(newer.map(nameOf));
     const { removal } = this.#home.standing();
     if (removal !== undefined && before === undefined)
       log.warn(removal, 'this node was removed from the group');

@@ -57,6 +57,7 @@ export async function openMembership(
     peers: record.through.filter((name) => name !== self),
     mayFound: record.through.length === 0,
     hasState: true,
+    promotesAll: true,
     isExpected,
     arriving,
     askMembership,

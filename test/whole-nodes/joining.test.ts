@@ -1,0 +1,73 @@
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../simulation/random.ts';
+import { node } from '../../src/cli/node.ts';
+import { promote } from '../../src/cli/promote.ts';
+import type { Host } from './machines/host.ts';
+import { promoteLearners } from './members.ts';
+import { Operator } from './operator.ts';
+import { type Prelude, runPlan } from './run.ts';
+import type { World } from './world.ts';
+
+const seeds = { oneNode: 7, threeNodes: 6 };
+
+/** The run ends as every run does: all must become well, and the replicas must agree. */
+async function expectToHold(seed: number, prelude: Prelude): Promise<void> {
+  const { broken, story } = await runPlan({ seed, steps: [] }, async (world) => {
+    await prelude(world);
+    await promoteLearners(world, new SeededRandom(seed));
+  });
+  expect(broken && [...story.slice(-15), broken.message].join('\n')).toBeUndefined();
+}
+
+async function startJoining({ cluster }: World, through: Host): Promise<Host> {
+  const host = cluster.newHost(undefined);
+  await cluster.start(host, { join: through.url });
+  return host;
+}
+
+/** The command runs once, and at once, although the clocks of the machines differ. */
+async function add(world: World, host: Host, at: Host): Promise<void> {
+  const { code } = await Operator.of(world).run(node, at, 'add', `${host.name}=${host.url}`);
+  expect(code).toBe(0);
+  world.cluster.members.push(host);
+}
+
+async function insist(world: World, command: typeof node, at: Host, ...words: string[]): Promise<void> {
+  await world.eventually('the cluster recovers', async () =>
+    (await Operator.of(world).run(command, at, ...words)).code === 0 ? undefined : `${words} keeps failing`,
+  );
+}
+
+it('adds nodes that have just started', () =>
+  expectToHold(seeds.oneNode, async (world) => {
+    const first = world.cluster.members[0]!;
+    for (let count = 0; count < 3; count += 1) await add(world, await startJoining(world, first), first);
+  }));
+
+it('adds a node that was told to join through a node that knows no members yet', () =>
+  expectToHold(seeds.oneNode, async (world) => {
+    const first = world.cluster.members[0]!;
+    const outsider = await startJoining(world, first);
+    await world.time.wait(2_000);
+    const host = await startJoining(world, outsider);
+    await world.time.wait(2_000);
+    await add(world, host, first);
+    await add(world, outsider, first);
+  }));
+
+it.each(['its', 'an empty'])(
+  'lets a member with %s disk follow a leader that was added while it was away',
+  (disk) =>
+    expectToHold(seeds.threeNodes, async (world) => {
+      const [first, second, away] = world.cluster.members as [Host, Host, Host];
+      const peers = Object.fromEntries([first, second, away].map(({ name, url }) => [name, url]));
+      await away.stop();
+      if (disk !== 'its') away.replaceDisk();
+      const added = await startJoining(world, first);
+      await world.time.wait(2_000);
+      await add(world, added, first);
+      await insist(world, node, first, 'promote', added.name);
+      await insist(world, promote, added, added.name);
+      await world.cluster.start(away, { peers });
+    }),
+);
