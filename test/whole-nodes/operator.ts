@@ -107,10 +107,10 @@ export class Operator {
     this.#faults.ended += 1;
   }
 
-  /** @returns a function that says whether any fault was going on between this call and that one */
-  faultsSince(): () => boolean {
+  /** @returns a function that says whether more faults than `allowed` were going on between this call and that one */
+  faultsSince(allowed = 0): () => boolean {
     const { ended } = this.#faults;
-    return () => this.#faults.begun !== ended;
+    return () => this.#faults.begun - ended > allowed;
   }
 
   /** Gives a running machine to work that stops its node. @returns false when another step has it */

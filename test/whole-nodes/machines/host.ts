@@ -31,6 +31,7 @@ export class Host {
   readonly region: string | undefined;
   /** How often a node was started here. */
   starts = 0;
+  kills = 0;
   readonly #surroundings: Surroundings;
   readonly #random: SeededRandom;
   readonly #skewMs: number;
@@ -97,6 +98,7 @@ export class Host {
 
   /** The disk keeps only what it had confirmed. */
   async kill(): Promise<void> {
+    this.kills += 1;
     const copy = this.#newStore();
     // The scan shows this moment, and comes in one piece before the node closes its store.
     const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })

@@ -1,59 +1,108 @@
-/** Somebody types a word into a live text, and stays until a node shows it in the stored document, or gives up. */
+/**
+ * Somebody types a word into a live text, and stays until a node shows it in the stored document, or leaves earlier. A second editor
+ * at the same node sees whether that node has taken the word. If so, the node has to store it, unless the node dies.
+ */
 
 import { WebSocket } from 'ws';
 import { WebsocketProvider } from 'y-websocket';
 import { Doc } from 'yjs';
+import type { SeededRandom } from '../../../simulation/random.ts';
 import { drawWriter } from '../edits.ts';
-import { tokensOf } from '../model/documents.ts';
+import type { Host } from '../machines/host.ts';
+import { tokensOf, type Write } from '../model/documents.ts';
+import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
-import { credentialsOf, isOk } from '../world.ts';
+import { credentialsOf, type Database, isOk, type Person, type World } from '../world.ts';
+
+const lookMs = 700;
+/** These take longer than the longest pause between two attempts to store a page. */
+const lastLooks = 60;
+
+interface Place {
+  readonly world: World;
+  readonly database: Database;
+  readonly host: Host;
+}
 
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const { cluster, network, time } = world;
     const database = random.pick(world.databases);
-    const [person, host] = [drawWriter(random, database), random.pick(cluster.members)];
-    const { name, password } = credentialsOf(person);
-    const left = new AbortController();
-    const options = { agent: network.attach(person, left.signal).agent, auth: `${name}:${password}` };
-    class Socket extends WebSocket {
-      constructor(address: string) {
-        super(address, options);
-      }
-    }
-    const doc = new Doc();
-    doc.clientID = random.word();
+    const [person, host] = [drawWriter(random, database), random.pick(world.cluster.members)];
+    const place = { world, database, host };
     const opened = database.rights.watch(person, 'edit live');
-    const provider = new WebsocketProvider(
-      `${host.url.replace('http', 'ws')}/${database.name}/_collaborate`,
-      'page',
-      doc,
-      {
-        WebSocketPolyfill: Socket as unknown as typeof globalThis.WebSocket,
-        disableBc: true,
-      },
-    );
-    const leave = () => {
-      provider.destroy();
-      doc.destroy();
-      left.abort();
-    };
-    world.endings.close.push(leave);
-    await time.wait(random.pick([100, 1_000]));
-    if (!provider.synced) return leave();
-    opened();
-    const text = doc.getText('text');
-    const write = database.documents.begin('edit', { _id: 'page', text: text.toString() });
-    text.insert(random.pick([0, text.length]), ` ${write.token} `);
-    for (let looks = random.pick([1, 10]); looks > 0 && write.outcome === 'open'; looks -= 1) {
-      await time.wait(700);
-      const stored = await world.ask('admin', host, `GET /${database.name}/page`);
-      if (!isOk(stored)) continue;
-      world.see(database, stored.json);
-      if (tokensOf(stored.json).includes(write.token)) database.documents.end(write, 'acknowledged');
+    const writer = openEditor(place, person, random);
+    const witness = openEditor(place, person, random.fork('witness'));
+    await world.time.wait(random.pick([100, 1_000]));
+    if (writer.provider.synced) {
+      opened();
+      const write = database.documents.begin('edit', { _id: 'page', text: writer.text.toString() });
+      const onChange = () => {
+        if (!tokensOf({ _id: 'page', text: witness.text }).includes(write.token)) return;
+        witness.text.unobserve(onChange);
+        world.say(`${host.name} has taken ${write.token}`);
+        expectStored(place, write);
+      };
+      witness.text.observe(onChange);
+      writer.text.insert(random.pick([0, writer.text.length]), ` ${write.token} `);
+      await lookFor(place, write, random.pick([1, 10]));
+      world.say(`${person} at ${host.name} has typed ${write.token} into ${database.name}: ${write.outcome}`);
     }
-    world.say(`${person} at ${host.name} has typed ${write.token} into ${database.name}: ${write.outcome}`);
-    leave();
+    writer.leave();
+    witness.leave();
   },
 };
+
+function openEditor({ database, host, world }: Place, person: Person, random: SeededRandom) {
+  const { name, password } = credentialsOf(person);
+  const left = new AbortController();
+  const options = { agent: world.network.attach(person, left.signal).agent, auth: `${name}:${password}` };
+  class Socket extends WebSocket {
+    constructor(address: string) {
+      super(address, options);
+    }
+  }
+  const doc = new Doc();
+  doc.clientID = random.word();
+  const provider = new WebsocketProvider(
+    `${host.url.replace('http', 'ws')}/${database.name}/_collaborate`,
+    'page',
+    doc,
+    { WebSocketPolyfill: Socket as unknown as typeof globalThis.WebSocket, disableBc: true },
+  );
+  const leave = () => {
+    provider.destroy();
+    doc.destroy();
+    left.abort();
+  };
+  world.endings.close.push(leave);
+  return { provider, text: doc.getText('text'), leave };
+}
+
+/** A word that a read has shown is acknowledged. */
+async function lookFor({ database, host, world }: Place, write: Write, looks: number): Promise<void> {
+  for (let left = looks; left > 0 && write.outcome === 'open'; left -= 1) {
+    await world.time.wait(lookMs);
+    const stored = await world.ask('admin', host, `GET /${database.name}/page`);
+    if (!isOk(stored)) continue;
+    world.see(database, stored.json);
+    if (tokensOf(stored.json).includes(write.token)) database.documents.end(write, 'acknowledged');
+  }
+}
+
+/** The word counts as acknowledged at the end, if its node is still running or could stop in peace. A full quota may refuse it. */
+function expectStored(place: Place, write: Write): void {
+  const { database, host, world } = place;
+  if (host.serving === undefined || database.quotaBytes > 0) return;
+  const hadOtherFaults = Operator.of(world).faultsSince(1);
+  const { kills } = host;
+  let mayBeLost = false;
+  host.serving.ended.addEventListener('abort', () => {
+    mayBeLost = host.kills > kills || hadOtherFaults();
+  });
+  world.endings.send.push(async () => {
+    if (mayBeLost) return;
+    await lookFor({ ...place, host: world.cluster.members[0]! }, write, lastLooks);
+    database.documents.end(write, 'acknowledged');
+  });
+}
