@@ -225,6 +225,8 @@ export class Editor implements RightsHolder {
     if (error instanceof TercetError && error.limit !== undefined) {
       this.#context.countRefusal(error.limit);
       this.close(closeCodes.tooMuch, error.reason);
+    } else if (error instanceof TercetError && error.status >= 500) {
+      this.close(closeCodes.stopping, 'The node cannot read the document now: connect again.');
     } else if (error instanceof ThreadEnded) {
       this.#context.onDefect(error);
       this.close(closeCodes.stopping, 'The node could not read the message.');
@@ -324,7 +326,7 @@ export class Editor implements RightsHolder {
       this.#mayWrite = refused === undefined ? 'yes' : 'no';
       this.#untoldRefusal = refused?.reason;
     } catch (error) {
-      this.#context.onDefect(error);
+      if (!(error instanceof TercetError)) this.#context.onDefect(error);
       this.close(closeCodes.stopping, 'The node cannot tell whether you may write.');
     }
   }

@@ -5,6 +5,7 @@
  *
  * 1. Nothing is stored before the stored state was read. So a page that could not be loaded never replaces the document.
  * 2. A page stays in memory until everything is stored and its last editor has been away for some time.
+ * 3. A page outlasts the replica of its database, and stores its text in the replica that follows.
  */
 
 import { uint32 } from 'lib0/random';
@@ -48,9 +49,11 @@ const overtakenMax = 10;
 /** Another node's write may take a moment to arrive here. Each attempt waits longer by this time. */
 const overtakenMs = 50;
 const nameLengthMax = 200;
+/** The leader has another state than this node, or it has too much to do. */
+const passingStatuses: ReadonlySet<number> = new Set([404, 409, 429]);
 
 export interface PageContext {
-  readonly database: Database;
+  readonly database: () => Database;
   readonly id: string;
   readonly node: string;
   readonly clock: Clock;
@@ -72,7 +75,6 @@ export interface PageContext {
 }
 
 export class Page {
-  readonly database: Database;
   readonly id: string;
   readonly #text = new OpenText((change) => this.#edited(change));
   readonly doc: Doc = this.#text.doc;
@@ -87,6 +89,8 @@ export class Page {
   readonly #others: OtherNodes;
   readonly #saving: Saving;
   #isLoaded = false;
+  /** The value of `#edits` when the database refused the text. */
+  #refusedEdits: number | undefined;
   #takingIn: Promise<void> | undefined;
   #isFollowing = false;
   /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
@@ -110,10 +114,10 @@ export class Page {
 
   constructor(context: PageContext) {
     this.#context = context;
-    const { clock, database, id, limits } = context;
-    const tenant = `database:${database.name}` as const;
+    const { clock, id, limits } = context;
+    const { name } = context.database();
+    const tenant = `database:${name}` as const;
     this.#tenant = tenant;
-    this.database = database;
     this.id = id;
     // The node itself is no editor.
     this.awareness.setLocalState(null);
@@ -121,7 +125,7 @@ export class Page {
     this.#stored = new StoredText(context, this.#text);
     this.#others = new OtherNodes({
       ...context,
-      page: { database: database.name, id },
+      page: { database: name, id },
       doc: this.doc,
       awareness: this.awareness,
       author: () => this.#author,
@@ -136,7 +140,7 @@ export class Page {
     this.#saving = new Saving({
       clock,
       limits,
-      turn: () => this.#others.open.filter((name) => name < context.node).length,
+      turn: () => this.#others.open.filter((other) => other < context.node).length,
       save: () => this.#save(),
       onStored: () => this.#dropLater(),
       onFailure: (error) => this.#failed(error),
@@ -146,6 +150,10 @@ export class Page {
     );
     this.awareness.on('update', (change: PresenceChange, origin: unknown) => this.#moved(change, origin));
     this.loaded = this.#load();
+  }
+
+  get database(): Database {
+    return this.#context.database();
   }
 
   get opener(): Tenant | undefined {
@@ -172,6 +180,11 @@ export class Page {
 
   get isFailing(): boolean {
     return this.#saving.isFailing;
+  }
+
+  /** Whether the database has refused the text as it reads now. */
+  get isRefused(): boolean {
+    return this.#refusedEdits === this.#edits;
   }
 
   enter(editor: Editor): void {
@@ -352,7 +365,7 @@ export class Page {
     return this.#others.serve(from, frame);
   }
 
-  saveNow(): Promise<void> {
+  saveNow(): Promise<boolean> {
     return this.#saving.saveNow();
   }
 
@@ -508,7 +521,8 @@ export class Page {
 
   #failed(error: unknown): void {
     this.#context.onFailure(error, this);
-    if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded')) return;
+    if (!isRefusalOfText(error)) return;
+    this.#refusedEdits = this.#edits;
     for (const editor of this.#editors) editor.send(refusal(`The text cannot be stored: ${error.reason}`));
     // No later attempt would do better, and nobody is here who could change the text.
     if (this.#editors.size === 0) this.#context.onIdle(this);
@@ -528,6 +542,12 @@ export class Page {
 function nameIn(state: { readonly user?: { readonly name?: unknown } } | undefined): string | undefined {
   const name = state?.user?.name;
   return typeof name === 'string' ? name.slice(0, nameLengthMax) : undefined;
+}
+
+/** Whether a write would fail again as long as the text stays the same. */
+function isRefusalOfText(error: unknown): error is TercetError {
+  if (!(error instanceof TercetError)) return false;
+  return error.code === 'quota_exceeded' || (error.status < 500 && !passingStatuses.has(error.status));
 }
 
 function overtaken(): TercetError {

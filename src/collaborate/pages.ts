@@ -7,12 +7,14 @@ import { WebSocketServer } from 'ws';
 import { withoutWaiting } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { isSwitched } from '../database/gate.ts';
+import { instanceName } from '../database/instance.ts';
 import { failure, TercetError } from '../errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
+import { asRefusal } from '../peers/peer-acceptor.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
+import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { within } from '../runtime/within.ts';
@@ -26,6 +28,9 @@ import { watchDocuments } from './watching.ts';
 
 /** A user may open this part of the pages that the others leave. */
 const shareOfUser = 0.9;
+/** A node that stops tries this often to store a page. */
+const lastAttemptsMs = 250;
+const replaced = 'The database has been switched or replaced: connect again.';
 
 export interface PagesContext {
   readonly node: string;
@@ -51,13 +56,16 @@ export interface PagesContext {
 /** The open pages of one database. */
 interface OpenDatabase {
   readonly pages: Map<string, Page>;
-  readonly stopWatching: () => void;
+  database: Database;
+  /** Tells a replica that follows this one from another database of the same name. */
+  origin: string;
+  stopWatching: () => void;
 }
 
 export class Pages implements Collaboration {
   readonly #context: PagesContext;
   readonly #limits: LiveLimits;
-  readonly #open = new Map<Database, OpenDatabase>();
+  readonly #open = new Map<string, OpenDatabase>();
   readonly #sockets: WebSocketServer;
   readonly #shares: MemoryShares;
   readonly #beats: BackgroundTask;
@@ -65,7 +73,9 @@ export class Pages implements Collaboration {
 
   constructor(context: PagesContext) {
     this.#context = context;
-    context.inbox.answer(messages.liveEditing, (from, bytes) => this.#serve(from, bytes));
+    context.inbox.answer(messages.liveEditing, (from, bytes) =>
+      this.#serve(from, bytes).catch((error: unknown) => Promise.reject(asRefusal(error))),
+    );
     this.#limits = { ...liveLimits, ...context.limits };
     this.#shares = new MemoryShares(context.memoryOfUserBytesMax);
     this.#sockets = new WebSocketServer({
@@ -84,19 +94,15 @@ export class Pages implements Collaboration {
       pace: { afterMs: this.#limits.beatMs },
     });
     this.#beats.start();
-    context.databases.follow((name) => {
-      const database = context.databases.has(name) ? context.databases.get(name) : undefined;
-      const open = database?.gate.isClosed === true ? this.#open.get(database) : undefined;
-      // A switch ends the pages, and text that is not stored would be lost if its editor has left.
-      if (open !== undefined) void database?.gate.expect(this.#store([...open.pages.values()]));
-    });
+    context.databases.follow((name) => this.#follow(name));
   }
 
   async join(database: Database, id: string, arriving: ArrivingEditor): Promise<void> {
     const { countRefusal, holdRights, principal, request, takeOver, tenant } = arriving;
-    const page = this.#page(database, id, tenant);
+    const page = this.#page(database.name, id, tenant);
     await page.loaded;
-    if (this.#open.get(database)?.pages.get(id) !== page) throw stopping();
+    if (page.doc.isDestroyed) throw stopping();
+    if (page.database !== database) throw failure('service_unavailable', replaced);
     if (page.editors.size >= this.#limits.editorsOfPageMax && !freesSeat(page, tenant))
       throw failure('service_unavailable', `${page.editors.size} people edit this document already.`, {
         limit: 'liveEditorsMax',
@@ -118,42 +124,34 @@ export class Pages implements Collaboration {
     });
   }
 
-  #serve(from: string, bytes: Uint8Array): Uint8Array | Promise<Uint8Array> {
+  async #serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
     const frame = decodeFrame(bytes);
-    const { databases } = this.#context;
-    const database = databases.has(frame.database) ? databases.get(frame.database) : undefined;
-    if (frame.word === storeWord && database !== undefined) return this.#storeFor(from, database, frame);
-    const page = database && this.#open.get(database)?.pages.get(frame.id);
-    return page === undefined ? closedPage() : page.serve(from, frame);
+    if (frame.word === storeWord && this.#context.databases.has(frame.database))
+      return this.#storeFor(from, frame);
+    return this.#open.get(frame.database)?.pages.get(frame.id)?.serve(from, frame) ?? closedPage();
   }
 
   /** Stores a page for a node that cannot do it. The page is opened here, if nobody has. */
-  async #storeFor(from: string, database: Database, frame: Frame): Promise<Uint8Array> {
-    const page = this.#page(database, frame.id);
+  async #storeFor(from: string, frame: Frame): Promise<Uint8Array> {
+    const page = this.#page(frame.database, frame.id);
     await page.loaded;
     const answer = await page.serve(from, frame);
-    await page.saveNow();
-    // A page that was closed meanwhile may not have stored the edits.
-    return page.doc.isDestroyed ? closedPage() : answer;
+    if (await page.saveNow()) return answer;
+    if (page.doc.isDestroyed) return closedPage();
+    throw failure('service_unavailable', 'This node could not store the text.');
   }
 
   /** Stores all pages, and tells their editors to connect to another node. */
   async close(): Promise<void> {
     this.#isClosing = true;
     void this.#beats.close();
-    await within(this.#context.clock, this.#limits.closeMsMax, this.#store(this.#all()));
+    const storing = Promise.all(this.#all().map((page) => this.#storeAtLast(page)));
+    await within(this.#context.clock, this.#limits.closeMsMax, storing);
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
   }
 
-  async #store(pages: readonly Page[]): Promise<void> {
-    const storing = pages
-      .filter(({ hasUnstored }) => hasUnstored)
-      .map((page) =>
-        withoutWaiting(`database:${page.database.name}`, () => page.saveNow()).catch((error: unknown) =>
-          this.#tellOfFailure(error, page),
-        ),
-      );
-    await Promise.all(storing);
+  async #storeAtLast(page: Page): Promise<void> {
+    while (!(await storeNow(page)) && !page.isRefused) await pause(this.#context.clock, lastAttemptsMs);
   }
 
   figures(): LiveFigures {
@@ -169,9 +167,9 @@ export class Pages implements Collaboration {
     return [...this.#open.values()].flatMap(({ pages }) => [...pages.values()]);
   }
 
-  #page(database: Database, id: string, opener?: Tenant): Page {
+  #page(name: string, id: string, opener?: Tenant): Page {
     if (this.#isClosing) throw stopping();
-    const known = this.#open.get(database)?.pages.get(id);
+    const known = this.#open.get(name)?.pages.get(id);
     if (known !== undefined) return known;
     const all = this.#all();
     const own = opener === undefined ? 0 : all.filter((page) => page.opener === opener).length;
@@ -181,11 +179,11 @@ export class Pages implements Collaboration {
       });
     const refused = this.#refusalOfMemory(opener);
     if (refused !== undefined) throw refused;
-    const { pages } = this.#openDatabase(database);
+    const open = this.#openDatabase(name);
     const { request, ...context } = this.#context;
     const page = new Page({
       ...context,
-      database,
+      database: () => open.database,
       id,
       limits: this.#limits,
       opener,
@@ -195,7 +193,7 @@ export class Pages implements Collaboration {
       onFailure: (error, failed) => this.#tellOfFailure(error, failed),
       onIdle: (idle) => this.#drop(idle, closeCodes.stopping, 'The document is closed: connect again.'),
     });
-    pages.set(id, page);
+    open.pages.set(id, page);
     // Everybody who waits for the page gets the error. The next one begins anew.
     page.loaded.catch(() => this.#drop(page, closeCodes.stopping, 'The document could not be read.'));
     return page;
@@ -209,24 +207,72 @@ export class Pages implements Collaboration {
     return this.#shares.refusalFor(user);
   }
 
-  #openDatabase(database: Database): OpenDatabase {
-    const known = this.#open.get(database);
+  #openDatabase(name: string): OpenDatabase {
+    const known = this.#open.get(name);
     if (known !== undefined) return known;
+    const database = this.#context.databases.get(name);
     const pages = new Map<string, Page>();
-    const stopWatching = watchDocuments(database, {
+    const open = {
+      pages,
+      database,
+      origin: this.#originOf(name),
+      stopWatching: this.#watch(database, pages),
+    };
+    this.#open.set(name, open);
+    return open;
+  }
+
+  #watch(database: Database, pages: OpenDatabase['pages']): () => void {
+    return watchDocuments(database, {
       onChange: (id) => this.#storedChanged(pages.get(id)),
       onEnd: (error) => {
         if (!(error instanceof TercetError)) this.#context.onDefect(error);
-        // Editors connect again after a switch, and send what was not stored.
-        const [code, reason] = isSwitched(error)
-          ? [closeCodes.stopping, 'The database has been switched.']
-          : [closeCodes.gone, 'The database is gone.'];
-        for (const page of pages.values()) this.#drop(page, code, reason);
+        // The pages wait for the replica that follows.
+        if (!database.isRetired && !database.isLacking) this.#dropAsGone(pages);
       },
     });
-    const open = { pages, stopWatching };
-    this.#open.set(database, open);
-    return open;
+  }
+
+  #follow(name: string): void {
+    const { databases } = this.#context;
+    const open = this.#open.get(name);
+    if (open === undefined) return;
+    const database = databases.has(name) ? databases.get(name) : undefined;
+    const isSame =
+      database !== undefined &&
+      (this.#originOf(name) === open.origin || database.incarnation === open.database.incarnation);
+    if (!isSame) {
+      this.#dropAsGone(open.pages);
+      return;
+    }
+    open.origin = this.#originOf(name);
+    if (database !== open.database) this.#move(open, database);
+    // This node may be no owner of the database that follows the switch.
+    if (database.gate.isClosed)
+      for (const page of open.pages.values()) void database.gate.expect(storeNow(page).then(() => {}));
+  }
+
+  /** The pages go on with a new replica. Their editors connect again, because the old replica has given them their rights. */
+  #move(open: OpenDatabase, database: Database): void {
+    open.stopWatching();
+    open.database = database;
+    open.stopWatching = this.#watch(database, open.pages);
+    for (const page of open.pages.values()) {
+      for (const editor of page.editors) editor.close(closeCodes.stopping, replaced);
+      this.#storedChanged(page);
+    }
+  }
+
+  /** The identity with which the database was created. It stays through switches and forced memberships. */
+  #originOf(name: string): string {
+    const { databases } = this.#context;
+    const replication = databases.replication(name);
+    const identity = 'identity' in replication ? replication.identity : databases.get(name).incarnation;
+    return instanceName(identity, replication).split('.', 1)[0]!;
+  }
+
+  #dropAsGone(pages: OpenDatabase['pages']): void {
+    for (const page of pages.values()) this.#drop(page, closeCodes.gone, 'The database is gone.');
   }
 
   #storedChanged(page: Page | undefined): void {
@@ -235,12 +281,12 @@ export class Pages implements Collaboration {
   }
 
   #drop(page: Page, code: number, reason: string): void {
-    const open = this.#open.get(page.database);
+    const open = this.#open.get(page.database.name);
     if (open?.pages.get(page.id) !== page) return;
     open.pages.delete(page.id);
     page.close(code, reason);
     if (open.pages.size > 0) return;
-    this.#open.delete(page.database);
+    this.#open.delete(page.database.name);
     open.stopWatching();
   }
 
@@ -249,6 +295,11 @@ export class Pages implements Collaboration {
     const fields = { database: database.name, id, err: error };
     this.#context.log.warn(fields, 'a document of live editing could not be stored; the node tries again');
   }
+}
+
+/** Returns whether the page has no changes left that are only in memory, apart from later ones. */
+async function storeNow(page: Page): Promise<boolean> {
+  return !page.hasUnstored || withoutWaiting(`database:${page.database.name}`, () => page.saveNow());
 }
 
 /** Closes an editor of the user who has most of them on the page, if the newcomer has fewer even then. */

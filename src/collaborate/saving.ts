@@ -29,8 +29,9 @@ export class Saving {
   readonly #context: SavingContext;
   /** When the oldest change came that is not stored, and when the newest one did. */
   #waiting: { readonly sinceMs: number; lastMs: number } | undefined;
-  #running: Promise<void> | undefined;
+  #running: Promise<boolean> | undefined;
   #failures = 0;
+  #isClosed = false;
   #cancel: (() => void) | undefined;
 
   constructor(context: SavingContext) {
@@ -47,6 +48,7 @@ export class Saving {
   }
 
   changed(): void {
+    if (this.#isClosed) return;
     const now = this.#context.clock.monotonic();
     if (this.#waiting === undefined) this.#waiting = { sinceMs: now, lastMs: now };
     else this.#waiting.lastMs = now;
@@ -56,7 +58,7 @@ export class Saving {
   /** Another node has stored changes: all of them, or only the earlier ones. */
   storedElsewhere(what: 'everything' | 'earlier changes'): void {
     if (this.#running !== undefined) return;
-    this.close();
+    this.#forget();
     if (what === 'everything') this.#context.onStored();
     else this.changed();
   }
@@ -67,16 +69,19 @@ export class Saving {
     if (this.#running === undefined) this.#wait();
   }
 
-  /** Stores the changes without waiting for a pause or a turn. @throws the error of the last attempt */
-  async saveNow(): Promise<void> {
+  /** Makes one attempt without waiting for a pause or a turn. Returns whether the changes from before the call are stored. */
+  async saveNow(): Promise<boolean> {
     await this.#running;
-    if (this.#waiting === undefined) return;
-    this.#stop();
-    this.#waiting = undefined;
-    await this.#context.save();
+    // An attempt that another caller has begun meanwhile has these changes, too.
+    return this.#running ?? (this.#waiting === undefined ? !this.#isClosed : this.#run());
   }
 
   close(): void {
+    this.#isClosed = true;
+    this.#forget();
+  }
+
+  #forget(): void {
     this.#stop();
     this.#waiting = undefined;
   }
@@ -99,27 +104,31 @@ export class Saving {
 
   #look(): void {
     if (this.#waiting === undefined) return;
-    if (this.#dueMs(this.#waiting) > this.#context.clock.monotonic()) {
-      this.#wait();
-      return;
-    }
-    this.#waiting = undefined;
+    if (this.#dueMs(this.#waiting) > this.#context.clock.monotonic()) this.#wait();
+    else void this.#run();
+  }
+
+  #run(): Promise<boolean> {
+    this.#forget();
     this.#running = this.#save().finally(() => {
       this.#running = undefined;
       if (this.#waiting === undefined) this.#context.onStored();
       else this.#wait();
     });
+    return this.#running;
   }
 
-  async #save(): Promise<void> {
+  async #save(): Promise<boolean> {
     try {
       await this.#context.save();
       this.#failures = 0;
+      return !this.#isClosed;
     } catch (error) {
       this.#failures += 1;
       // The changes are still only in memory.
       this.changed();
       this.#context.onFailure(error);
+      return false;
     }
   }
 

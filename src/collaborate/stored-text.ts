@@ -32,7 +32,8 @@ export const storedOrigin = 'stored';
 const piecesHeadroom = 1.25;
 
 export interface StoredTextContext {
-  readonly database: Database;
+  /** The present replica. A switch or a fetched state replaces it. */
+  readonly database: () => Database;
   readonly id: string;
   readonly documentBytesMax: number;
   readonly limits: LiveLimits;
@@ -66,7 +67,7 @@ export class StoredText {
   constructor(context: StoredTextContext, text: OpenText) {
     this.#context = context;
     this.#text = text;
-    this.#tenant = `database:${context.database.name}`;
+    this.#tenant = `database:${context.database().name}`;
   }
 
   get taken(): Taken {
@@ -83,7 +84,7 @@ export class StoredText {
   /** Whether the page has the text of these revisions, may still get it, or shows another side of their conflict. */
   standingOf(revisions: readonly Revision[]): 'shown' | 'awaited' | 'apart' {
     const { database, id } = this.#context;
-    const graph = database.preview((turn) => turn.head(id)?.graph) ?? emptyGraph;
+    const graph = database().preview((turn) => turn.head(id)?.graph) ?? emptyGraph;
     const lacking = revisions.filter(
       (revision) => !this.#shown?.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision),
     );
@@ -94,7 +95,7 @@ export class StoredText {
   /** Whether the page has everything that is stored now. */
   get isTaken(): boolean {
     const { database, id } = this.#context;
-    const found = database.read(id, { conflicts: true });
+    const found = database().read(id, { conflicts: true });
     if (found.kind !== 'found') return this.#taken?.revisions === '';
     const { conflicts = [], revision } = found.document;
     return this.#shown !== undefined && this.#taken?.revisions === [revision, ...conflicts].join();
@@ -102,13 +103,13 @@ export class StoredText {
 
   get isDeleted(): boolean {
     const { database, id } = this.#context;
-    return database.read(id).kind !== 'found';
+    return database().read(id).kind !== 'found';
   }
 
   /** Whether the document has every edit of the page. */
   async hasAll(): Promise<boolean> {
     const { database, id } = this.#context;
-    const found = database.read(id, { conflicts: true });
+    const found = database().read(id, { conflicts: true });
     if (found.kind !== 'found' || (found.document.conflicts ?? []).length > 0) return false;
     const input = { body: found.document.body, page: encodeStateAsUpdate(this.#text.doc) };
     const weight = (input.body.length + input.page.length) * textWeight;
@@ -201,7 +202,7 @@ export class StoredText {
     const { database } = this.#context;
     const { bytes, graph, records } = this.#contents(needed);
     const { revisions, state } = this.taken;
-    const resolver = database.preview((turn) => turn.leaderless?.resolver) ?? database.resolver();
+    const resolver = database().preview((turn) => turn.leaderless?.resolver) ?? database().resolver();
     const input = {
       page: encodeStateAsUpdate(this.#text.doc),
       taken: revisions === '' ? [] : (revisions.split(',') as Revision[]),
@@ -220,7 +221,7 @@ export class StoredText {
   /** The contents of the live leaves, or else of the tombstones. Ancestors that do not fit beside them count as compacted. */
   #contents(ancestors: readonly Revision[]) {
     const { database, id } = this.#context;
-    return database.preview((turn) => {
+    return database().preview((turn) => {
       const head = turn.head(id);
       const graph = head?.graph ?? emptyGraph;
       const records = new Map<Revision, BodyRecord | undefined>();
@@ -241,7 +242,7 @@ export class StoredText {
   /** A text without a state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
   #withOlder(revisions: readonly Revision[], count: number): readonly Revision[] {
     const { database, id } = this.#context;
-    const { nodes } = database.preview((turn) => turn.head(id)?.graph) ?? emptyGraph;
+    const { nodes } = database().preview((turn) => turn.head(id)?.graph) ?? emptyGraph;
     const from = indexOfRevision(nodes, revisions[0]!) + 1;
     return [...revisions, ...nodes.slice(from, from + count).map(({ revision }) => revision)];
   }

@@ -114,12 +114,12 @@ async function runMovable<Name extends JobName>(lane: Lane, order: JobOrder<Name
  * During `work`, the tenant's jobs without a signal run in place. A node that stops has only seconds to store what people have
  * typed, and cannot wait for somebody else's merge.
  */
-export async function withoutWaiting(tenant: Tenant, work: () => Promise<void>): Promise<void> {
+export async function withoutWaiting<Result>(tenant: Tenant, work: () => Promise<Result>): Promise<Result> {
   const hurry = { tenant };
   hurried.add(hurry);
   for (const [moving, owner] of movable) if (owner === tenant) moving.abort();
   try {
-    await work();
+    return await work();
   } finally {
     hurried.delete(hurry);
   }
