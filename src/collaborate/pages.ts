@@ -28,8 +28,9 @@ import { watchDocuments } from './watching.ts';
 
 /** A user may open this part of the pages that the others leave. */
 const shareOfUser = 0.9;
-/** A node that stops tries this often to store a page. */
+/** A node that stops waits so long between its attempts to store a page. */
 const lastAttemptsMs = 250;
+const stops = 'The node stops: connect again.';
 const replaced = 'The database has been switched or replaced: connect again.';
 
 export interface PagesContext {
@@ -147,10 +148,12 @@ export class Pages implements Collaboration {
     void this.#beats.close();
     const storing = Promise.all(this.#all().map((page) => this.#storeAtLast(page)));
     await within(this.#context.clock, this.#limits.closeMsMax, storing);
-    for (const page of this.#all()) this.#drop(page, closeCodes.stopping, 'The node stops: connect again.');
+    for (const page of this.#all()) this.#drop(page, closeCodes.stopping, stops);
   }
 
   async #storeAtLast(page: Page): Promise<void> {
+    // The page must take no words after its last save.
+    for (const editor of page.editors) editor.close(closeCodes.stopping, stops);
     while (!(await storeNow(page)) && !page.isRefused) await pause(this.#context.clock, lastAttemptsMs);
   }
 
@@ -297,7 +300,7 @@ export class Pages implements Collaboration {
   }
 }
 
-/** Returns whether the page has no changes left that are only in memory, apart from later ones. */
+/** Returns whether the changes from before the call are stored. */
 async function storeNow(page: Page): Promise<boolean> {
   return !page.hasUnstored || withoutWaiting(`database:${page.database.name}`, () => page.saveNow());
 }

@@ -99,6 +99,55 @@ describe('a live document', () => {
     await expect.poll(() => pages.figures().pages).toBe(0);
   });
 
+  /** The node has taken a word whose editor has left, and no attempt to store it has succeeded. */
+  async function openWithUnstored(error = failure('no_leader')) {
+    const world = await open();
+    const refused = vi.spyOn(world.app.databases.get('pages'), 'edit').mockRejectedValue(error);
+    const editor = world.edit('home');
+    await expect.poll(() => editor.provider.synced).toBe(true);
+    editor.text.insert(0, 'Hello');
+    await expect.poll(() => refused.mock.calls.length).toBeGreaterThan(0);
+    editor.close();
+    await expect.poll(() => world.pages.figures().editors).toBe(0);
+    return { ...world, refused };
+  }
+
+  /** As a move into a region does, and a state that is fetched from the leader. */
+  function replaceReplica({ app: { databases } }: World, incarnation: string) {
+    const placed = [{ name: 'pages', number: databases.numberOf('pages'), incarnation }];
+    return databases.exchange({ placed, dropped: [] }, (operations) =>
+      databases.store.commit(operations).then(() => true),
+    );
+  }
+
+  it('is stored in the replica that takes the place of its own', async () => {
+    const world = await openWithUnstored();
+    await replaceReplica(world, world.app.databases.get('pages').incarnation);
+    await expect.poll(async () => (await world.stored('home')).text).toBe('Hello');
+  });
+
+  it('is not stored in another database of the same name', async () => {
+    const world = await openWithUnstored();
+    await replaceReplica(world, '0123456789abcdef');
+    expect(world.pages.figures().pages).toBe(0);
+    expect((await world.stored('home')).text).toBeUndefined();
+  });
+
+  it('is stored after it has lost a race with other writers', async () => {
+    const { refused, stored } = await openWithUnstored(failure('conflict'));
+    refused.mockClear();
+    await expect.poll(() => refused.mock.calls.length).toBeGreaterThan(1);
+    refused.mockRestore();
+    await expect.poll(async () => (await stored('home')).text).toBe('Hello');
+  });
+
+  it('is stored by a node that stops, although the first attempt fails', async () => {
+    const { pages, refused, stored } = await openWithUnstored();
+    refused.mockReset().mockRejectedValueOnce(failure('no_leader'));
+    await pages.close();
+    expect((await stored('home')).text).toBe('Hello');
+  });
+
   it('tells two people who changed the same line while they were apart, and shows both', async () => {
     const { app, edit, stored } = await open();
     await app.request('PUT', '/pages/plan', { text: 'Monday\nLunch at noon' });

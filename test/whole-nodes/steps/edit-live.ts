@@ -63,7 +63,8 @@ function openEditor({ database, host, world }: Place, person: Person, random: Se
     }
   }
   const doc = new Doc();
-  doc.clientID = random.word();
+  // Two steps may have the same seed.
+  doc.clientID = (random.word() + Math.round(world.time.ranMs)) >>> 0;
   const provider = new WebsocketProvider(
     `${host.url.replace('http', 'ws')}/${database.name}/_collaborate`,
     'page',
