@@ -80,6 +80,21 @@ describe('a request with an Idempotency-Key', () => {
     expect((await app.request('GET', '/notes/phoenix')).status).toBe(404);
   });
 
+  it('that edits or deletes one side of a conflict is no conflict the second time', async () => {
+    const docs = ['a', 'b'].map((digit) => ({ _id: 'sides', _rev: `1-${digit.repeat(32)}` }));
+    await app.request('POST', '/notes/_bulk_docs', { docs, new_edits: false });
+    const edit = () => keyed('PUT', '/notes/sides', { _rev: docs[0]!._rev, n: 1 }, 'edit of a side');
+    const { json } = await edit();
+    const [gone, goneAgain] = await twice(
+      'DELETE',
+      `/notes/sides?rev=${json.rev}`,
+      undefined,
+      'end of a side',
+    );
+    expect([gone![0], goneAgain]).toEqual([200, gone]);
+    expect((await edit()).json).toEqual(json);
+  });
+
   it('of many documents does each of them once', async () => {
     const docs = [{ n: 1 }, { _id: 'bulk', n: 2 }, { n: 1 }];
     const replies = [

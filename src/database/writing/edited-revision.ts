@@ -17,7 +17,6 @@ import type { AttachmentStub } from '../../document/document.ts';
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { deriveRevision, generationMax, generationOf } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';
-import { latestLeavesOf } from '../../document/graph/revision-path.ts';
 import { failure, TercetError } from '../../errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
@@ -135,15 +134,24 @@ export function repeatedEdit(
     if (made.kind === 'failed' && made.error === unjudgedError) return { ...made, id: edit.id };
     if (made.kind === 'failed' || nodeOf(graph, made.revision) === undefined) continue;
     const { revision } = made;
-    const lives = latestLeavesOf(graph, revision).some(
-      (leaf) => !leaf.deleted || leaf.revision === head.winner,
-    );
-    // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but not
-    // in the present document.
-    if (!lives) return { kind: 'failed', id: edit.id, error: failure('conflict') };
+    // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
+    // document has never shown it.
+    const end = endOfOvertaken(revision, { body: made.body, attachments: made.stubs }, settings.digest);
+    if (end !== head.winner && nodeOf(graph, end) !== undefined)
+      return { kind: 'failed', id: edit.id, error: failure('conflict') };
     return { kind: 'written', id: edit.id, revision };
   }
   return undefined;
+}
+
+/** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
+export function endOfOvertaken(
+  revision: Revision,
+  { attachments, body }: BodyRecord,
+  digest: Digest,
+): Revision {
+  const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
+  return deriveRevision({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
 }
 
 /** The possible bases of a write without `_rev`: none, or a tombstone that has a child. */

@@ -15,13 +15,13 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { deriveRevision, digestOf, generationMax, generationOf } from '../../document/graph/revision.ts';
+import { digestOf, generationMax, generationOf } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { emptyGraph, isLeaf, nodeOf, winnerOf } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
 import { type ApplySettings, applyReplicated } from './apply.ts';
-import { recordOf } from './edited-revision.ts';
+import { endOfOvertaken, recordOf } from './edited-revision.ts';
 import type { Turn } from './turn.ts';
 
 /** With this header a node tells that the revisions of its request are late. */
@@ -59,8 +59,7 @@ function tombstoneOn(turn: Turn, arrival: ReplicatedRevision, { digest }: ApplyS
   const head = turn.head(id);
   const record = head === undefined ? undefined : recordOf(turn, head, revision);
   assert(record !== undefined, 'what has just arrived has a body');
-  const attachmentDigests = record.attachments.map(({ name, blob }) => [name, blob] as const);
-  const tombstone = deriveRevision({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
+  const tombstone = endOfOvertaken(revision, { body, attachments: record.attachments }, digest);
   const ids = [digestOf(tombstone), ...path.ids];
   return {
     ...arrival,
