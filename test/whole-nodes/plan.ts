@@ -8,6 +8,7 @@
  */
 
 import { SeededRandom } from '../../simulation/random.ts';
+import { layoutOf } from './layout.ts';
 import { steps } from './steps.ts';
 
 export interface PlannedStep {
@@ -25,8 +26,10 @@ export interface Plan {
 export function drawPlan(seed: number): Plan {
   const random = new SeededRandom(seed).fork('steps');
   const share = 0.2 + 0.6 * random.next();
+  // Many steps do nothing on a single node, so that node may always grow.
+  const certain = layoutOf(seed).regions.length === 1 ? ['write', 'grow'] : ['write'];
   const kinds = [...steps]
-    .filter(([kind]) => kind === 'write' || random.fork(kind).chance(share))
+    .filter(([kind]) => certain.includes(kind) || random.fork(kind).chance(share))
     .flatMap(([kind, { weight }]) => Array<string>(weight).fill(kind));
   const drawStep = () => ({
     kind: random.pick(kinds),
