@@ -1,8 +1,12 @@
 /** The backups of a run, which the steps that restore choose from. */
 
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import type { SeededRandom } from '../../simulation/random.ts';
 import { backup } from '../../src/cli/backup.ts';
+import { exitWithGaps } from '../../src/cli/backup-gaps.ts';
+import { BrokenPromise } from './model/broken-promise.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';
 
@@ -14,14 +18,39 @@ export interface Backup {
 
 const backupsOf = (world: World) => world.keep('backups', () => ({ tried: 0, whole: [] as Backup[] }));
 
+/** More than the buffers between a node and a command hold. */
+const archiveBytes = 600_000;
+
+/** Stores a large file in a database that comes early in a backup. A backup then takes seconds, and other steps meet it halfway. */
+function fillArchive(world: World): Promise<void> {
+  return world.keep('archive', async () => {
+    const file = { content_type: 'image/png', data: Buffer.alloc(archiveBytes).toString('base64') };
+    await world.insist('admin', 'PUT /archive', undefined, 412);
+    await world.insist('admin', 'PUT /archive/scan', { _attachments: { file } }, 409);
+  });
+}
+
+/** A backup has each database, or a line that names it as a gap. */
+function checkDatabases(world: World, file: string): void {
+  const incomplete = `${file}.incomplete`;
+  const lines = gunzipSync(readFileSync(existsSync(incomplete) ? incomplete : file));
+  // A node that is behind may not know all databases.
+  if (lines.includes('"behind":["')) return;
+  const lacked = world.databases.find(({ name }) => !lines.includes(`"database":"${name}"`));
+  if (lacked !== undefined)
+    throw new BrokenPromise('a backup names its gaps', `A backup lacks ${lacked.name}, and does not say so.`);
+}
+
 /** Undefined: the command does not say that the backup is whole. */
 export async function takeBackup(world: World, random: SeededRandom): Promise<Backup | undefined> {
+  if (random.fork('archive').chance(0.7)) await fillArchive(world);
   const backups = backupsOf(world);
   const taken = {
     file: join(world.directory, `${++backups.tried}.backup`),
     beganAtMs: world.time.monotonic(),
   };
   const { code } = await Operator.of(world).run(backup, random.pick(world.cluster.members), taken.file);
+  if (code === 0 || code === exitWithGaps) checkDatabases(world, taken.file);
   if (code !== 0) return undefined;
   backups.whole.push(taken);
   return taken;

@@ -12,6 +12,7 @@ type Command = (words: readonly string[]) => Promise<number>;
 
 /** More than the two seconds in which a right ends, and than replication takes on a healthy network. */
 const calmMs = 3_000;
+const stallMs = 3_000;
 
 export class Operator {
   /** Counts the events that may have lost writes. */
@@ -41,11 +42,18 @@ export class Operator {
     };
     const complain = (text: string) => this.#world.say(`tercet says: ${text.trim()}`) ?? true;
     return replaceMembers(
-      [globalThis, { fetch: this.#world.fetchOf('admin') }],
+      [globalThis, { fetch: this.#fetch }],
       [process.stdout, { write, isTTY: false }],
       [process.stderr, { write: complain, isTTY: false }],
     );
   }
+
+  /** A command reads a long answer late, as if it wrote into a slow pipe. The node has to wait in the middle of that answer. */
+  readonly #fetch: typeof fetch = async (url, init) => {
+    const answer = await this.#world.fetchOf('admin')(url, init);
+    if (answer.headers.get('content-length') === null) await this.#world.time.wait(stallMs);
+    return answer;
+  };
 
   /** A command prints its result just before it returns, so the output of commands that run together does not mix. */
   async run(command: Command, host: Host, ...words: readonly string[]) {

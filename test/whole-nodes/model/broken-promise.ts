@@ -12,6 +12,7 @@ export type Law =
   | 'indexes equal a scan'
   | 'rights hold'
   | 'deleting makes room'
+  | 'a backup names its gaps'
   | 'a restored backup equals its source'
   | 'the cluster recovers'
   | 'no request gets 500'
