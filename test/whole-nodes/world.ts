@@ -107,7 +107,8 @@ export class World {
   /** Checks a revision that a node has shown. */
   see({ documents, hasValidation, name }: Database, revision: Revision): void {
     documents.see(revision);
-    if (hasValidation && Number(revision.a) + Number(revision.b) > 1)
+    // No function has judged the merge of a node, so even a harmless one breaks the promise.
+    if (hasValidation && (Number(revision.a) + Number(revision.b) > 1 || documents.isMergedByNode(revision)))
       throw new BrokenPromise('validation holds', `${name} shows ${JSON.stringify(revision)}`);
   }
 

@@ -32,6 +32,8 @@ export interface Write {
   readonly beganAtMs: number;
   /** When the outcome became known. */
   endedAtMs: number;
+  /** A device merges the conflicts in which it has an edit. */
+  isOfDevice?: boolean;
   /** Why the write may be lost, although it was acknowledged. */
   excuse?: Excuse | undefined;
 }
@@ -127,6 +129,15 @@ export class Documents {
       this.#shown.add(token);
       this.#checkRefused(write);
     }
+  }
+
+  /** Whether only a node can have joined the edits of a revision that {@link see} has passed. Live editors join their texts. */
+  isMergedByNode(revision: Revision): boolean {
+    const tokens = tokensOf(revision);
+    const explains = ({ isOfDevice, seen, token }: Write) =>
+      isOfDevice || tokens.every((each) => each === token || seen.has(each));
+    if (tokens.length < 2 || revision.text !== undefined) return false;
+    return !tokens.some((token) => explains(this.#writes.get(token)!));
   }
 
   /**

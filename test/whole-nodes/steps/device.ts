@@ -58,6 +58,7 @@ export const step: Step = {
     const { _id, _rev } = read;
     const deletes = _rev !== undefined && random.chance(0.25);
     const write = database.documents.begin(deletes ? 'deletion' : 'edit', read);
+    write.isOfDevice = true;
     const result = await orError(
       deletes ? replica.remove({ _id, _rev }) : replica.put(editOf(random, read, write)),
     );
