@@ -72,7 +72,8 @@ async function openedInMemory(): Promise<PlainLevel> {
   const level = new MemoryLevel<Buffer, Buffer>({ keyEncoding: 'buffer', valueEncoding: 'buffer' });
   await level.open();
   // Both have the interface of abstract-level. LevelDB adds the size of its files, and there are none here.
-  return Object.assign(level, { approximateSize: async () => 0 }) as unknown as PlainLevel;
+  const withoutFiles = { approximateSize: async () => 0, compactRange: async () => {} };
+  return Object.assign(level, withoutFiles) as unknown as PlainLevel;
 }
 
 async function openedAt(directory: string): Promise<PlainLevel> {
