@@ -51,14 +51,19 @@ export async function removeMember(
 ) {
   const { cluster, time } = world;
   const operator = Operator.of(world);
+  const isGone = (kinds: ReadonlyMap<string, string>) => !kinds.has(host.name);
   const hadFaults = operator.faultsSince();
-  await changeMembers(world, random, words, (kinds) => !kinds.has(host.name));
+  await changeMembers(world, random, words, isGone);
   const wasDisturbed = hadFaults();
   cluster.members.splice(cluster.members.indexOf(host), 1, ...(added ? [added] : []));
   await time.wait(random.pick([1, 3_000]));
   while (!(await operator.take(host, () => host.stop()))) await time.wait(500);
+  // The other nodes admit a node again that asks before it is stopped, if their `--peers` list it.
+  await time.wait(1_000);
+  const isBack = (await kindsOfMembers(world)).has(host.name);
+  if (isBack) await changeMembers(world, random, ['remove', host.name], isGone);
   // The manual names a node that is unreachable, and one that restarts during its removal.
-  if (wasDisturbed)
+  if (wasDisturbed || isBack)
     operator.mayLoseUncopied(
       'a node was removed without its data (members.md)',
       ({ documents }) => documents.trustsOneDisk,
