@@ -59,7 +59,7 @@ export class InProcessClients {
       outgoing.once('response', (answer) => {
         incoming = answer;
         answer.once('close', () => line.destroy());
-        resolve(responseOf(answer, request.method));
+        resolve(responseOf(answer, request.method, signal));
       });
       if (request.body === null) return void outgoing.end();
       const body = Readable.fromWeb(request.body as NodeStream);
@@ -97,7 +97,7 @@ function headersOf(request: Request, { body }: RequestInit): Record<string, stri
   return headers;
 }
 
-function responseOf(answer: IncomingMessage, method: string): Response {
+function responseOf(answer: IncomingMessage, method: string, signal: AbortSignal): Response {
   const { statusCode: status = 500, statusMessage: statusText = '' } = answer;
   const headers = Object.entries(answer.headersDistinct).flatMap(([name, values = []]) =>
     ofConnection.has(name) ? [] : values.map((value): [string, string] => [name, value]),
@@ -109,7 +109,10 @@ function responseOf(answer: IncomingMessage, method: string): Response {
   const chunks = answer[Symbol.asyncIterator]();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      const { done, value } = await chunks.next();
+      const { done, value } = await chunks.next().catch((cause: unknown) => {
+        // Callers know a broken answer by the error that the platform's `fetch` gives.
+        throw signal.aborted ? signal.reason : new TypeError('terminated', { cause });
+      });
       if (done) controller.close();
       else controller.enqueue(value);
     },
