@@ -9,4 +9,11 @@ export const findings: Readonly<Record<string, string>> = {
   'a switch loses the words of a live editor who has left': '32 edit-live:15+0 switch:2+450',
   'a live text that a former leader cannot store is logged as a defect':
     '1020 restart:3072+598 edit-live:5313+29 cut:2358+355',
+  'an answer that breaks off in the process looks like a file that cannot be written':
+    '16 restore:2893+9693 pass-days:7279+113',
+  "a template's validation function refuses a restore": '56 write:7598+2024 set-back:7404+209',
+  'a backup leaves out a database that is switched meanwhile': '10 backup:3560+183 switch:6486+89',
+  'a node that grows to three keeps one copy, and says that all is well':
+    '37 grow:1873+19252 lose-disk:7132+1296',
+  'leaderless nodes merge under a validation function': '29 pouchdb:5798+1488 write:8042+3829',
 };
