@@ -10,6 +10,7 @@ import {
 import { askPeerUuid } from '../cluster/peer-questions.ts';
 import type { NodeSettings } from '../config.ts';
 import { Databases } from '../database/databases.ts';
+import { TercetError } from '../errors.ts';
 import type { NodeFunctions } from '../functions/node-functions.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { digest128 } from '../runtime/digest.ts';
@@ -53,7 +54,11 @@ export function createDatabases(
     clock,
     random,
     ...(functions && { judge: functions.judge }),
-    onBackgroundFailure: (work, cause) => log.error({ err: cause }, `${work} failed`),
+    onBackgroundFailure: (work, err) => {
+      // A change of the leader, or a switch, interrupts such work in a healthy cluster.
+      const isPassing = err instanceof TercetError && err.status === 503;
+      log[isPassing ? 'warn' : 'error']({ err }, `${work} failed`);
+    },
   });
 }
 

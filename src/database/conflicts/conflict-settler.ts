@@ -46,6 +46,7 @@ const restPerWork = 20;
 const restMsMax = 1_000;
 /** A node may owe this much rest, so a single conflict is settled at once. */
 const owedMsMax = 100;
+const backoff = { firstMs: 1_000, maxMs: 60_000 };
 const emptyBody = new TextEncoder().encode('{}');
 
 interface SettlerContext {
@@ -86,10 +87,10 @@ export class ConflictSettler extends BackgroundTask {
     super({
       clock: context.clock,
       run: () => this.#run(),
-      // The next write starts another try, so a database that nobody uses has no timer.
       onFailure: (cause) => {
         if (!this.isClosed) context.onBackgroundFailure('resolving conflicts', cause);
       },
+      backoff,
     });
     this.#context = context;
     this.#host = host;
