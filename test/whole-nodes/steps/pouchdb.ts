@@ -19,11 +19,11 @@ function openPouch(world: World, database: Database) {
   const writes: Write[] = [];
   const denied = new Set<string>();
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {
-    const answer = await world.fetchOf('anna')(url, {
-      body,
-      headers: [...(headers as Headers)],
-      method,
-    } as RequestInit);
+    const send = () =>
+      world.fetchOf('anna')(url, { body, headers: [...(headers as Headers)], method } as RequestInit);
+    // PouchDB leaves a failure of its request for the database's information unhandled, but not a refusal.
+    const isInformation = url.endsWith(`/${database.name}/`);
+    const answer = await (isInformation ? send().catch(() => Response.json({}, { status: 503 })) : send());
     return Object.assign(answer, { buffer: async () => Buffer.from(await answer.arrayBuffer()) });
   };
   const { name: username, password } = credentialsOf('anna');
