@@ -4,7 +4,8 @@ import { drawPlan, type Plan, parsePlan } from './plan.ts';
 import { runPlan } from './run.ts';
 import { failureText } from './search/report.ts';
 
-const seeds = [1, 2, 3, 4, 5, 8, 9, 10];
+/** Together they have every kind of step and every strategy. A new kind of step changes the plans, so choose them anew then. */
+const seeds = [3, 10, 29, 56, 389, 1063];
 
 async function expectToHold(plan: Plan): Promise<void> {
   const { broken } = await runPlan(plan);
