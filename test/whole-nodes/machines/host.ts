@@ -32,6 +32,8 @@ export class Host {
   /** How often a node was started here. */
   starts = 0;
   kills = 0;
+  /** A write to the disk takes up to so much longer. */
+  extraSyncMs = 0;
   readonly #surroundings: Surroundings;
   readonly #random: SeededRandom;
   readonly #skewMs: number;
@@ -143,7 +145,7 @@ export class Host {
   #newStore(): MemoryStore {
     return createMemoryStore({
       clock: this.#surroundings.time,
-      sync: () => this.#surroundings.time.wait(this.#random.between(1, 5)),
+      sync: () => this.#surroundings.time.wait(this.#random.between(1, 5 + this.extraSyncMs)),
     });
   }
 }

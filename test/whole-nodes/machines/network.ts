@@ -12,6 +12,8 @@ import type { Machine } from '../../../src/wiring/machine.ts';
 type Packet = Buffer | 'open' | 'end' | 'reset';
 
 export class Network {
+  /** By host name: its packets take up to so much longer. */
+  readonly extraDelayMs = new Map<string, number>();
   readonly #clock: Clock;
   readonly #random: SeededRandom;
   readonly #ports = new Map<string, (socket: Socket) => void>();
@@ -67,7 +69,8 @@ export class Network {
 
   #socket(from: string, to: string, other?: Socket): Socket {
     const packets: Packet[] = [];
-    const travel = () => this.#clock.after(this.#random.between(1, 4), arrive);
+    const delayMsMax = () => 4 + (this.extraDelayMs.get(from) ?? 0) + (this.extraDelayMs.get(to) ?? 0);
+    const travel = () => this.#clock.after(this.#random.between(1, delayMsMax()), arrive);
     const arrive = () => {
       if ([...this.#cuts].some((isCut) => isCut(from, to))) return void this.#held.push(travel);
       for (const packet of packets.splice(0)) {
