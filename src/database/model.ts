@@ -393,6 +393,8 @@ export type Replication =
       readonly movesInto?: string;
       /** The identity of that database. Another one may have its name later, and gets nothing. */
       readonly movesIntoIdentity?: string;
+      /** The place up to which this one has only what an earlier switch had gathered. Default 0. */
+      readonly movesAfter?: number;
     })
   | (Extract<ReplicationChoice, { strategy: 'multi-leader' }> & GroupReference & SharedIdentity & InRegion)
   | (Extract<ReplicationChoice, { strategy: 'single-leader' }> &

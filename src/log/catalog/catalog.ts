@@ -66,6 +66,11 @@ export interface CatalogContext {
 
 export class Catalog implements StateMachine, GroupContent {
   readonly log: AppliedLog;
+  /**
+   * By the number of its records: the place at which a replica was equal to the base of a switch. A node that replays two switches
+   * learns from this that its replica has no write of its own.
+   */
+  readonly basePlaces = new Map<number, number>();
   readonly #context: CatalogContext;
   readonly #names = new Map<DatabaseRef, string>();
   #forced: LogPosition | undefined;

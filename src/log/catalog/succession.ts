@@ -41,7 +41,7 @@ const pastMax = 16;
 export interface SuccessionContext {
   readonly store: Store;
   readonly databases: Databases;
-  readonly catalog: Pick<Catalog, 'createOptions' | 'incarnationAside'>;
+  readonly catalog: Pick<Catalog, 'createOptions' | 'incarnationAside' | 'basePlaces'>;
   readonly self: string;
 }
 
@@ -125,6 +125,7 @@ export async function inherit(
   const isEqual = isDirect && decided.takes !== 'nothing' && whole === undefined;
   if (isEqual || (holds && !hasLog)) {
     const number = copy?.number ?? databases.numberOf(name);
+    if (isEqual) catalog.basePlaces.set(number, at.place);
     const operations = () => [
       ...(copy?.operations ?? []),
       ...withoutEntry(store, number),
@@ -163,11 +164,13 @@ function movingIn(
   predecessor: Predecessor,
 ): PlacedDatabase {
   const incarnation = catalog.incarnationAside(predecessor.identity);
+  const number = databases.numberOf(name);
+  const movesAfter = catalog.basePlaces.get(number) ?? 0;
   return {
     name: nameAside(name, incarnation),
-    number: databases.numberOf(name),
+    number,
     incarnation,
-    replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity },
+    replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity, movesAfter },
   };
 }
 

@@ -60,17 +60,17 @@ export class MovingIn extends BackgroundTask {
     if (databases.isExchanging) return { afterMs: exchangeMs };
     for (const name of moving.names()) {
       if (this.#jobs.size >= movedAtOnce) break;
-      const into = moving.targetOf(name);
-      const isEarly = clock.monotonic() < (this.#retryAt.get(name) ?? 0);
-      if (into === undefined || isEarly || this.#jobs.has(name)) continue;
+      if (this.#jobs.has(name)) continue;
       const finish = (work: Promise<void>) =>
         void work.finally(() => this.#jobs.delete(name)).then(() => this.wakeSoon(), onDefect);
-      // A node that had an empty disk has one empty replica for each database.
-      if (databases.get(name).place === 0) {
+      // A node that had an empty disk has one such replica for each database, also for those that were deleted since.
+      if (!moving.hasOwnWrites(name)) {
         this.#jobs.set(name, undefined);
         finish(databases.delete(name));
         continue;
       }
+      const into = moving.targetOf(name);
+      if (into === undefined || clock.monotonic() < (this.#retryAt.get(name) ?? 0)) continue;
       const request = moveOf(name, into);
       this.#jobs.set(name, scheduler.jobIdOf(request));
       scheduler.add(request, { kind: 'request' }, (end) => finish(this.#ended(name, into, end)));

@@ -24,13 +24,20 @@ export class MovingReplicas {
       const { movesInto: into, movesIntoIdentity: identity } = 'movesInto' in replication ? replication : {};
       if (into === undefined) return;
       this.#moves.set(name, { into, identity });
-      if (databases.get(name).place > 0)
+      if (this.hasOwnWrites(name))
         this.#lacked.set(into, (this.#lacked.get(into) ?? new Set<string>()).add(name));
     });
   }
 
   names(): Iterable<string> {
     return this.#moves.keys();
+  }
+
+  /** Whether the replica may have a write that no other node has. */
+  hasOwnWrites(name: string): boolean {
+    const replication = this.#databases.replication(name);
+    const after = 'movesAfter' in replication ? replication.movesAfter : undefined;
+    return this.#databases.get(name).place > (after ?? 0);
   }
 
   /** The database into which a replica moves. Undefined: it was deleted, and another one of its name gets nothing. */
