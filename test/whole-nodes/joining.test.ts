@@ -5,17 +5,18 @@ import { promote } from '../../src/cli/promote.ts';
 import type { Host } from './machines/host.ts';
 import { promoteLearners } from './members.ts';
 import { Operator } from './operator.ts';
-import { type Prelude, runPlan } from './run.ts';
+import { runPlan } from './run.ts';
 import type { World } from './world.ts';
 
 const seeds = { oneNode: 7, threeNodes: 6 };
 
 /** The run ends as every run does: all must become well, and the replicas must agree. */
-async function expectToHold(seed: number, prelude: Prelude): Promise<void> {
-  const { broken, story } = await runPlan({ seed, steps: [] }, async (world) => {
-    await prelude(world);
+async function expectToHold(seed: number, work: (world: World) => Promise<void>): Promise<void> {
+  const prelude = async (world: World) => {
+    await work(world);
     await promoteLearners(world, new SeededRandom(seed));
-  });
+  };
+  const { broken, story } = await runPlan({ seed, steps: [] }, { prelude });
   expect(broken && [...story.slice(-15), broken.message].join('\n')).toBeUndefined();
 }
 

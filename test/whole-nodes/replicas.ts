@@ -12,7 +12,7 @@ interface ChangeRow {
 
 /** The content of the attachment that has this token as its name. Its last digit decides its size. */
 export function contentOf(token: string): Buffer {
-  return Buffer.alloc(1 + Number(token.at(-1)) * 700, token);
+  return Buffer.alloc(1 + (Number(token.at(-1)) || 0) * 700, token);
 }
 
 /** The live leaves of one replica, without design documents. A text says why they cannot be read. */

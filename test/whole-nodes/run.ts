@@ -25,19 +25,25 @@ export interface Outcome {
   readonly passedMs: number;
 }
 
-/** Work that comes before the steps of a plan, for an order of events that steps draw only rarely. */
-export type Prelude = (world: World) => Promise<void>;
+export interface RunOptions {
+  /** Work that comes before the steps of a plan, for an order of events that steps draw only rarely. */
+  readonly prelude?: (world: World) => Promise<void>;
+  /** Gets each line of the story as it happens. */
+  readonly onLine?: (line: string) => void;
+}
 
-export async function runPlan(plan: Plan, prelude?: Prelude): Promise<Outcome> {
+export async function runPlan(plan: Plan, { onLine, prelude }: RunOptions = {}): Promise<Outcome> {
   const time = new HeldTime();
   const directory = mkdtempSync(join(tmpdir(), 'tercet-whole-'));
   const world = new World(time, plan.seed, layoutOf(plan.seed), directory);
+  world.onLine = onLine;
   const met = new Set<string>();
   const releases = [holdProcess(time, new SeededRandom(plan.seed)), Operator.of(world).takeProcess()];
   process.on('uncaughtException', world.fail).on('unhandledRejection', world.fail);
   try {
     await time.run(Promise.race([play(world, plan, met, prelude), world.broken])).catch(world.fail);
     const [story, passedMs] = [[...world.story], time.monotonic()];
+    world.onLine = undefined;
     await time.run(close(world)).catch(world.fail);
     const broken = await Promise.race([world.broken, undefined]).catch((error: BrokenPromise) => error);
     return { broken, story, excuses: world.excuses, met, passedMs };
@@ -48,7 +54,12 @@ export async function runPlan(plan: Plan, prelude?: Prelude): Promise<Outcome> {
   }
 }
 
-async function play(world: World, plan: Plan, met: Set<string>, prelude?: Prelude): Promise<void> {
+async function play(
+  world: World,
+  plan: Plan,
+  met: Set<string>,
+  prelude: RunOptions['prelude'],
+): Promise<void> {
   await setUp(world, layoutOf(plan.seed));
   await prelude?.(world);
   const going = new Map<Promise<void>, string>();

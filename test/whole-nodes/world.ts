@@ -49,6 +49,7 @@ export class World {
   readonly directory: string;
   /** What has happened, for people. */
   readonly story: string[] = [];
+  onLine: ((line: string) => void) | undefined;
   readonly excuses: Excuse[] = [];
   /** Rejects with the first promise that is broken. */
   readonly broken: Promise<never>;
@@ -79,9 +80,9 @@ export class World {
   }
 
   say(line: string): void {
-    this.story.push(
-      `${(this.time.ranMs / 1_000).toFixed(3).padStart(8)}  ${line.replaceAll(this.directory, '.')}`,
-    );
+    const told = `${(this.time.ranMs / 1_000).toFixed(3).padStart(8)}  ${line.replaceAll(this.directory, '.')}`;
+    this.story.push(told);
+    this.onLine?.(told);
   }
 
   readonly fail = (error: unknown): void => {
@@ -95,6 +96,12 @@ export class World {
   keep<Kept>(key: string, make: () => Kept): Kept {
     if (!this.#kept.has(key)) this.#kept.set(key, make());
     return this.#kept.get(key) as Kept;
+  }
+
+  /** Undefined: the run has no database for this step. */
+  pickDatabase(random: SeededRandom, isFit: (database: Database) => boolean): Database | undefined {
+    const fit = this.databases.filter(isFit);
+    return fit.length > 0 ? random.pick(fit) : void this.say('no database fits this step');
   }
 
   addDatabase(name: string, layout: DatabaseLayout): void {

@@ -124,7 +124,7 @@ export class Documents {
       if (write?.id !== revision._id || tokens.indexOf(token) !== place)
         throw new BrokenPromise(
           'contents stay as written',
-          `${this.#name} shows ${JSON.stringify(revision)}`,
+          `${this.#name}/${revision._id} has ${token} twice, or nobody wrote it there: ${tokens}`,
         );
       this.#shown.add(token);
       this.#checkRefused(write);

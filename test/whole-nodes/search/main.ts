@@ -2,6 +2,7 @@
 
 import '../../compiled-threads.ts';
 import { parseArgs } from 'node:util';
+import { layoutOf } from '../layout.ts';
 import { drawPlan, parsePlan } from '../plan.ts';
 import { runPlan } from '../run.ts';
 import { Coverage, failureText, shortFailureText } from './report.ts';
@@ -10,62 +11,94 @@ const help = `usage: npm run search -- [flags]
 
 Runs whole nodes through random steps, and checks the promises of the manual. Exits with 1 when one is broken.
 
-  --minutes N   Search for so long. Default 5.
-  --from SEED   The first seed. Default: a random one.
-  --go-on       Go on after a failure, and do not shorten it.
-  --plan TEXT   Run one seed, or the steps that a failure has printed, and tell what happens.
-  --shorten     With --plan: leave out the steps that the failure does not need.
+  --minutes N    Search for so long. Default 5. Ctrl-C ends the search after the present seed.
+  --from SEED    The first seed. Default: a random one.
+  --go-on        Go on after a failure, and do not shorten it.
+  --plan 'TEXT'  Run one plan, and tell what happens. The text is a seed, or a seed with steps: '17 cut:3+0 write:8+40'.
+                 There the step "write" has the seed 8, and begins 40 ms after the cut.
+  --shorten      With --plan: leave out the steps that the failure does not need.
+  --layouts      Show the clusters and databases of the first hundred seeds, to choose one for a plan.
 `;
 
-const print = (text: string) => void process.stdout.write(text);
+/** A run takes over the output of the process. */
+const print = process.stdout.write.bind(process.stdout);
+const showProgress = () => print('.');
 
 async function runOne(text: string, shortens: boolean): Promise<boolean> {
   const plan = parsePlan(text);
-  const { broken, story } = await runPlan(plan);
-  if (!shortens) print(`${story.join('\n')}\n\n`);
-  if (broken === undefined) print('All promises hold.\n');
-  else print(shortens ? await shortFailureText(plan, broken) : failureText(plan, broken));
+  const { broken } = await runPlan(plan, { onLine: (line) => shortens || print(`${line}\n`) });
+  if (broken === undefined) print('\nAll promises hold.\n');
+  else
+    print(`\n${shortens ? await shortFailureText(plan, broken, showProgress) : failureText(plan, broken)}`);
   return broken === undefined;
 }
 
 async function search(from: number, minutes: number, goesOn: boolean): Promise<boolean> {
   const coverage = new Coverage();
-  const deadline = performance.now() + minutes * 60_000;
-  let holds = true;
-  for (let seed = from; performance.now() < deadline && (holds || goesOn); seed += 1) {
+  const failures: string[] = [];
+  let deadline = performance.now() + minutes * 60_000;
+  const stop = () => {
+    deadline = 0;
+  };
+  process.on('SIGINT', stop);
+  for (let seed = from; performance.now() < deadline; seed += 1) {
     const plan = drawPlan(seed);
+    print(`seed ${seed} `);
     const outcome = await runPlan(plan);
     const { broken } = outcome;
     coverage.add(outcome);
-    print(
-      broken
-        ? `seed ${seed} breaks "${broken.law}": ${broken.message.split('\n')[0]}\n`
-        : `seed ${seed} holds\n`,
-    );
-    holds &&= broken === undefined;
-    if (broken && !goesOn) print(`Shortening its steps.\n\n${await shortFailureText(plan, broken)}\n`);
+    print(broken === undefined ? 'holds\n' : `breaks "${broken.law}"\n`);
+    if (broken === undefined) continue;
+    if (!goesOn) {
+      process.off('SIGINT', stop);
+      stop();
+      print(`\n${failureText(plan, broken)}\nShortening these steps`);
+    }
+    failures.push(goesOn ? failureText(plan, broken) : await shortFailureText(plan, broken, showProgress));
   }
-  print(coverage.text());
-  return holds;
+  print(['', coverage.text(), ...failures].join('\n'));
+  return failures.length === 0;
 }
 
-function numberOf(flag: string, text: string, pattern: RegExp): number {
-  if (!pattern.test(text)) throw new Error(`--${flag} takes no "${text}".`);
-  return Number(text);
+function showLayouts(): boolean {
+  for (let seed = 1; seed <= 100; seed += 1) print(`${seed} ${JSON.stringify(layoutOf(seed))}\n`);
+  return true;
 }
+
+/** @returns whether all promises hold */
+function run(): boolean | Promise<boolean> {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+  const options = {
+    minutes: text,
+    from: text,
+    plan: text,
+    'go-on': flag,
+    shorten: flag,
+    layouts: flag,
+    help: flag,
+  };
+  const { positionals, values } = parseArgs({ options, allowPositionals: true });
+  const { from = `${Math.floor(Math.random() * 1e9)}`, minutes = '5', plan, shorten = false } = values;
+  if (values.help) {
+    print(help);
+    return true;
+  }
+  if (positionals.length > 0)
+    throw new Error(`"${positionals[0]}" belongs to no flag: put a plan between quotes.`);
+  if (!/^\d{1,15}$/.test(from)) throw new Error(`--from needs a whole number, not "${from}".`);
+  if (!(Number(minutes) > 0)) throw new Error(`--minutes needs a number, not "${minutes}".`);
+  if (shorten && plan === undefined) throw new Error('--shorten needs --plan.');
+  if (values.layouts) return showLayouts();
+  return plan === undefined
+    ? search(Number(from), Number(minutes), values['go-on'] === true)
+    : runOne(plan, shorten);
+}
+
+// A reader such as `head` may leave before the output ends.
+process.stdout.on('error', () => process.exit(2));
 
 try {
-  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
-  const options = { minutes: text, from: text, plan: text, 'go-on': flag, shorten: flag, help: flag };
-  const { values } = parseArgs({ options });
-  const from = numberOf('from', values.from ?? `${Math.floor(Math.random() * 1e9)}`, /^\d{1,15}$/);
-  const minutes = numberOf('minutes', values.minutes ?? '5', /^\d+(\.\d+)?$/);
-  if (values.help) print(help);
-  else {
-    const { plan, shorten = false, 'go-on': goesOn = false } = values;
-    const holds = await (plan === undefined ? search(from, minutes, goesOn) : runOne(plan, shorten));
-    process.exitCode = holds ? 0 : 1;
-  }
+  process.exitCode = (await run()) ? 0 : 1;
 } catch (error) {
   process.stderr.write(`${(error as Error).message}\n\n${help}`);
   process.exitCode = 2;

@@ -10,9 +10,14 @@ export function failureText(plan: Plan, { law, message }: BrokenPromise): string
   return `Seed ${plan.seed} breaks the promise "${law}":\n${message}\n\nnpm run search -- --plan '${planText(plan)}'\n`;
 }
 
-export async function shortFailureText(plan: Plan, broken: BrokenPromise): Promise<string> {
+export async function shortFailureText(
+  plan: Plan,
+  broken: BrokenPromise,
+  onRun: () => void,
+): Promise<string> {
   let shown = broken;
   const short = await shorten(plan, async (shorter) => {
+    onRun();
     const again = (await runPlan(shorter)).broken;
     if (again?.law === broken.law) shown = again;
     return again?.law === broken.law;

@@ -7,8 +7,9 @@ import { isOk, textOf } from '../world.ts';
 export const step: Step = {
   weight: 2,
   async run(world, random) {
-    const { name, quotaBytes } = random.pick(world.databases);
-    if (quotaBytes === 0) return;
+    const database = world.pickDatabase(random, ({ quotaBytes }) => quotaBytes > 0);
+    if (database === undefined) return;
+    const { name, quotaBytes } = database;
     const body = { ballast: random.hex(quotaBytes / 10) };
     const host = random.pick(world.cluster.members);
     for (let count = random.between(2, 8); count > 0; count -= 1) {

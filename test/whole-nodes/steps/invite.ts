@@ -6,8 +6,9 @@ import type { Step } from '../steps.ts';
 export const step: Step = {
   weight: 3,
   async run(world, random) {
-    const { isShared, name, rights } = random.pick(world.databases);
-    if (!isShared) return;
+    const database = world.pickDatabase(random, ({ isShared }) => isShared);
+    if (database === undefined) return;
+    const { name, rights } = database;
     const invited = await orError(
       clientOf(world, random, 'anna').tercet.database(name).invite({ right: 'write' }),
     );
