@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
@@ -58,6 +59,37 @@ describe('A function that decides on writes', () => {
     ]);
     expect(reasonsOf(outcomes)).toEqual([undefined, 'above 9', undefined]);
     expect(database.read('b').kind).toBe('missing');
+  });
+
+  it('changes nothing in which stubs of attachments are found, and which are missing', async () => {
+    const answers = async (design: object) => {
+      const database = await open();
+      await write(database, '_design/v', design);
+      const blob = await database.storeBlob(Readable.from([Buffer.from('tea')]), 100);
+      const stub = (name: string) => ({ kind: 'keep', name }) as const;
+      const content = (name: string) => ({ kind: 'stored', name, contentType: 'text/plain', blob }) as const;
+      const revisions = [
+        { ...arrival('lost', 2, ['b', 'a']), attachments: [stub('x')] },
+        { ...arrival('chain', 1, ['a']), attachments: [content('x')] },
+        { ...arrival('chain', 2, ['b', 'a']), attachments: [stub('x'), content('y')] },
+        { ...arrival('chain', 3, ['c', 'b', 'a']), attachments: [stub('y')] },
+        { ...arrival('chain', 4, ['d', 'c', 'b', 'a']), attachments: [stub('z')] },
+      ];
+      const failed = await database.insert(revisions.map((each) => ({ ...each, author: kim })));
+      return [
+        failed.map((each) => each.kind === 'failed' && [each.id, each.error.code]),
+        database.read('chain'),
+      ];
+    };
+    const expected = [
+      [
+        ['lost', 'missing_stub'],
+        ['chain', 'missing_stub'],
+      ],
+      { document: { revision: '3-c' } },
+    ];
+    expect(await answers({})).toMatchObject(expected);
+    expect(await answers({ validate_doc_update: limited })).toMatchObject(expected);
   });
 
   it('gets the document as it would be, the one that it replaces, who writes, and who may', async () => {

@@ -172,7 +172,7 @@ export class Validation {
           const written = judged.length === 0 ? [] : await way.write(judged.map(({ write }) => write));
           isBegun ||= written.some(({ kind }) => kind === 'written');
           for (const [at, { place }] of judged.entries()) outcomes[place] = written[at]!;
-          left = left.filter(({ place }) => isUnjudged(outcomes[place]!));
+          left = toRepeat(left, outcomes);
         }
       }
     } catch (cause) {
@@ -236,7 +236,8 @@ export class Validation {
         else passed.push({ ...one, write: { ...one.write, passed: functions } });
       }
     }
-    return passed;
+    // A revision may keep an attachment that an earlier one of the same request brings.
+    return passed.sort((a, b) => a.place - b.place);
   }
 
   #ask(
@@ -260,6 +261,21 @@ export class Validation {
     const replaced = former === undefined ? 'null' : textOf(renderDocument(former, shownToFunctions));
     return `[${proposed},${replaced},${JSON.stringify(userContext(this.#context.name, author))},${JSON.stringify(this.#host.security())}]`;
   }
+}
+
+/** The unjudged writes, and the later writes of their documents that lack an attachment: an unjudged write may bring it. */
+function toRepeat<Write extends AnyWrite>(
+  writes: readonly Placed<Write>[],
+  outcomes: readonly EditOutcome[],
+): Placed<Write>[] {
+  const waiting = new Set<string>();
+  return writes.filter(({ place, write: { id } }) => {
+    const outcome = outcomes[place]!;
+    if (!isUnjudged(outcome))
+      return waiting.has(id) && outcome.kind === 'failed' && outcome.error.code === 'missing_stub';
+    waiting.add(id);
+    return true;
+  });
 }
 
 /** The argument `userCtx` of functions. */

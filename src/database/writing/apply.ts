@@ -152,14 +152,15 @@ export function applyReplicated(
   }
   const tooMany = refusalOfAttachments(arrival, head);
   if (tooMany !== undefined) return failed(id, tooMany);
+  const find = ancestorsAttachments(turn, head, arrival);
+  const attachments = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
+  if (attachments.kind === 'missing') return failed(id, missingStub(attachments.stub));
+  // No function can judge a revision that lacks an attachment. As `unjudged`, such a revision would be repeated without end.
   if (!turn.isJudged(arrival)) return unjudged(id);
   const isBuried = head !== undefined && turn.head(id) === undefined;
   // Replicas that have not forgotten the document yet show merged branches with derived tombstones. A grave does not
   // need them.
   if (isBuried && hasDerivedForm(revision)) return written;
-  const find = ancestorsAttachments(turn, head, arrival);
-  const attachments = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
-  if (attachments.kind === 'missing') return failed(id, missingStub(attachments.stub));
   const stamp =
     stampOfSide(turn, head, arrival, settings.digest) ??
     madeStamp(turn, head, arrival) ??
