@@ -96,6 +96,8 @@ export class NodeSwitchCopying implements SwitchCopying {
     } else this.#endBase(name);
     if (replica.incarnation !== switching.base && isHolder(switching.to, self))
       this.#steerCopy(name, switching, baseNode);
+    // A node that began with an empty disk may have got the base's feed from its region since.
+    else if (this.#copies.has(name)) this.#endCopy(name);
   }
 
   standing(name: string): CopyingStanding {

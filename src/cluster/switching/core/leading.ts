@@ -138,11 +138,14 @@ function nextStep<To extends Placement>(
       kind === 'owner_gone' || kind === 'no_room' || (kind === 'silent' && silenceMs >= silenceMsMax),
   );
   if (lasting !== undefined) return { kind: 'cancel', prepared, reason: lasting.reason };
-  if (hindrances.length > 0) return undefined;
+  // A silent node may have the base.
+  if (hindrances.some(({ kind }) => kind !== 'busy')) return undefined;
+  // A node that copies a lost base stays busy until it gets another one.
   if (![...standings.values()].some(({ own }) => own.incarnation === base)) {
     const other = chooseBase(situation, standings);
     return other === undefined ? undefined : { kind: 'prepare', to, base: other, replaces: prepared };
   }
+  if (hindrances.length > 0) return undefined;
   const toGo = [...changesToGo(situation, standings, base).values()];
   return toGo.length > 0 && Math.max(...toGo) <= changesToGoMax ? { kind: 'close', prepared } : undefined;
 }
