@@ -21,6 +21,8 @@ export interface ClusterParts {
 /** What the group needs of the region around it. */
 interface Surroundings extends Pick<GroupOptions, 'askMembership'> {
   readonly replicated: ReplicatedLog;
+  /** The nodes that name this group as theirs. Its leader may have entered after this node wrote its record. */
+  readonly contacts: () => readonly string[];
   /** Whether the node stands in the region, so that the group takes it in. */
   readonly isExpected: (node: string) => boolean;
   /** The nodes of the region that answer. A second voter waits for no other, because writes have one disk meanwhile. */
@@ -46,7 +48,7 @@ export async function openMembership(
   context: LogContext,
   { catalog, group: cluster }: ClusterParts,
   record: RegionRecord,
-  { arriving, askMembership, clusterApplied, isExpected, onChange, replicated }: Surroundings,
+  { arriving, askMembership, clusterApplied, contacts, isExpected, onChange, replicated }: Surroundings,
 ): Promise<Membership> {
   const { clock, databases, self, store } = context;
   const applied = appliedLog(store, () => repairBegun(clock));
@@ -55,6 +57,7 @@ export async function openMembership(
   const group = await replicated.open({
     diskUuid: record.member,
     peers: record.through.filter((name) => name !== self),
+    contacts,
     mayFound: record.through.length === 0,
     hasState: true,
     promotesAll: true,

@@ -509,6 +509,10 @@ export class Region implements RegionServices {
     const isExpected = (node: string) => this.others().get(node)?.region === record.name;
     this.#membership = await openMembership(this.#context, this.#open, record, {
       isExpected,
+      contacts: () =>
+        [...this.others()].flatMap(([node, standing]) =>
+          this.isPresent(node) && standing?.group === record.group ? [node] : [],
+        ),
       arriving: () =>
         [...this.others().keys()].filter(
           (node) => isExpected(node) && this.isPresent(node) && this.#isMember(node),
