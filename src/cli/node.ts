@@ -91,6 +91,7 @@ function isAction(text: string): text is keyof typeof actions {
 
 interface ShownNodes {
   readonly leader: string | null;
+  readonly unconfirmed?: true;
   readonly nodes: readonly {
     readonly name: string;
     readonly kind: string;
@@ -111,7 +112,10 @@ async function list(argv: readonly string[]): Promise<string> {
     lag === null ? '-' : String(lag),
     url ?? '-',
   ]);
-  return `${alignedLines([['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], ...rows]).join('\n')}\n`;
+  const table = `${alignedLines([['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], ...rows]).join('\n')}\n`;
+  return shown.unconfirmed
+    ? `${table}The last change of the members is not confirmed, and may be taken back: ask again, or ask another node.\n`
+    : table;
 }
 
 /**

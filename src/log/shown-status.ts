@@ -29,6 +29,7 @@ export function shownStatus(status: GroupStatus): ClusterStatus {
     commit,
     applied,
     members,
+    areMembersUnconfirmed: (status.membersSince ?? 0) > commit,
     leftBehind: namesLeftBehind(status),
     split,
     kind: removal ? undefined : members.find((member) => member.id === id)?.kind,

@@ -278,6 +278,8 @@ export interface ClusterStatus {
     readonly firstIndex: number;
   }[];
   readonly members: readonly ClusterMember[];
+  /** Whether this node does not know yet that the last change of `members` is committed. The next leader may take it back. */
+  readonly areMembersUnconfirmed?: boolean;
   /** The names of nodes that are no members, and that the group takes in again when they return. */
   readonly leftBehind?: readonly string[];
 }

@@ -8,7 +8,7 @@ import { Operator } from './operator.ts';
 import { runPlan } from './run.ts';
 import type { World } from './world.ts';
 
-const seeds = { oneNode: 7, threeNodes: 6 };
+const seeds = { oneNode: 7, threeNodes: 6, aloneInRegion: 5179 };
 
 /** The run ends as every run does: all must become well, and the replicas must agree. */
 async function expectToHold(seed: number, work: (world: World) => Promise<void>): Promise<void> {
@@ -21,7 +21,7 @@ async function expectToHold(seed: number, work: (world: World) => Promise<void>)
 }
 
 async function startJoining({ cluster }: World, through: Host): Promise<Host> {
-  const host = cluster.newHost(undefined);
+  const host = cluster.newHost(through.region);
   await cluster.start(host, { join: through.url });
   return host;
 }
@@ -72,3 +72,45 @@ it.each(['its', 'an empty'])(
       await world.cluster.start(away, { peers });
     }),
 );
+
+it('lets a node that stopped while it entered its region find a leader that entered later', () =>
+  expectToHold(seeds.aloneInRegion, async (world) => {
+    const { cluster, story, time } = world;
+    const first = cluster.members[0]!;
+    const untilRegion = (isSo: (region: { leader: string; nodes: { kind: string }[] }) => boolean) =>
+      world.eventually('the cluster recovers', async () => {
+        const { region } = (await world.ask('admin', first, 'GET /_cluster')).json;
+        return region && isSo(region) ? undefined : JSON.stringify({ region });
+      });
+    const away = await startJoining(world, first);
+    await add(world, away, first);
+    while (!story.some((line) => line.includes(`${away.name} logs: joins the group of its region`)))
+      await time.wait(20);
+    await away.stop();
+    const later = await startJoining(world, first);
+    await add(world, later, first);
+    await untilRegion(({ nodes }) => nodes.map(({ kind }) => kind).join() === 'voter,voter');
+    await first.stop();
+    await cluster.start(first);
+    await untilRegion(({ leader }) => leader === later.name);
+    await cluster.start(away);
+  }));
+
+it('says that the members are not confirmed while a leader that is cut off has added a node', () =>
+  expectToHold(seeds.threeNodes, async (world) => {
+    const { cluster, network } = world;
+    const operator = Operator.of(world);
+    const { json } = await world.insist('admin', 'GET /_cluster/nodes');
+    const leader = cluster.members.find(({ name }) => name === json.leader)!;
+    const others = cluster.members.filter((host) => host !== leader).map(({ url }) => new URL(url).hostname);
+    const host = await startJoining(world, leader);
+    await world.time.wait(2_000);
+    expect((await operator.run(node, leader, 'list')).printed).not.toContain('not confirmed');
+    const heal = network.cut((from, to) => others.includes(from) !== others.includes(to));
+    expect((await operator.run(node, leader, 'add', `${host.name}=${host.url}`)).code).toBe(1);
+    expect((await operator.run(node, leader, 'list')).printed).toMatch(/n4 +learner.*not confirmed/s);
+    await world.time.wait(5_000);
+    heal();
+    await insist(world, node, leader, 'add', `${host.name}=${host.url}`);
+    cluster.members.push(host);
+  }));

@@ -23,10 +23,14 @@ export function showNodes(exchange: Exchange, cluster: ClusterServices): void | 
   const [, , name, ...rest] = exchange.segments;
   if (name !== undefined && rest.join('/') === 'removal') return showRemoval(exchange, cluster, name);
   if (rest.length > 0) throw failure('not_found', 'missing');
-  const { leader, members } = cluster.status();
+  const { areMembersUnconfirmed, leader, members } = cluster.status();
   if (name === undefined) {
     const nodes = members.map((each) => shownMember(exchange.services, each, leader));
-    sendJson(exchange, 200, { leader: leader ?? null, nodes });
+    sendJson(exchange, 200, {
+      leader: leader ?? null,
+      nodes,
+      ...(areMembersUnconfirmed && { unconfirmed: true }),
+    });
     return;
   }
   const found = members.find((each) => each.name === name);
