@@ -212,7 +212,15 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     lookAgain: links.lookAgain,
   });
   const ownersWanted = () => owners.wanted();
-  const departures = new NodeDepartures({ ...ofCopies, copyProgress, gate, leaderless, ownersWanted });
+  const storeLiveTexts = (): Promise<readonly string[]> => collaboration.storeAndDismiss();
+  const departures = new NodeDepartures({
+    ...ofCopies,
+    copyProgress,
+    gate,
+    leaderless,
+    ownersWanted,
+    storeLiveTexts,
+  });
   parts.add(new Filling({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
   const multiLeader = new MultiLeader({ ...base, copied: links.copied, peers: peerNames, copyAll });
@@ -287,6 +295,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     peers: peerNames,
     leader: (database) =>
       (databases.replication(database).region === undefined ? cluster.status() : region.standing()).leader,
+    isLeaving: () => departures.isLeaving() || cluster.removal() !== undefined,
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });

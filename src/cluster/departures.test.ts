@@ -33,6 +33,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   } = { rounds: [] };
   const names = ['n1', ...Object.keys(copied)];
   const inboxes = new Map<string, Inbox>();
+  const storeLiveTexts = vi.fn<DeparturesContext['storeLiveTexts']>(async () => []);
   const start = (self: string) => {
     inboxes.set(self, new Inbox(self));
     const databases = {
@@ -91,6 +92,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         copyProgress: progress,
         gate,
         ownersWanted: () => new Map(),
+        storeLiveTexts,
       }),
     });
   };
@@ -105,6 +107,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     names,
     onQuestion,
     start,
+    storeLiveTexts,
     written,
     gate: nodes.get('n1')!.gate,
     leaving: nodes.get('n1')!.departures,
@@ -136,6 +139,20 @@ test('an attempt that fails does not open the node for another one', async () =>
   const refused = () => remove(() => Promise.reject(failure('service_unavailable')));
   await remove(() => expect(refused()).rejects.toMatchObject({ code: 'service_unavailable' }));
   expect(leaving.isLeaving()).toBe(true);
+});
+
+test('it stores its live texts before it closes its gate, and stays if it cannot', async () => {
+  const { clock, gate, leaving, onQuestion, remove, storeLiveTexts } = cluster({ n2: 9_000, n3: 9_000 });
+  // Each question takes a second, so that the wait for the last changes ends soon.
+  clock.monotonic = () => onQuestion.mock.calls.length * 1_000;
+  const seen: boolean[] = [];
+  storeLiveTexts.mockImplementation(async () => {
+    seen.push(leaving.isLeaving(), gate.isClosed);
+    return ['carts'];
+  });
+  await expect(remove()).rejects.toMatchObject({ reason: expect.stringContaining('a live text') });
+  expect(seen).toEqual([true, false]);
+  expect(leaving.isLeaving()).toBe(false);
 });
 
 test('it stays if it has restarted since it said what it has', async () => {

@@ -35,6 +35,8 @@ export interface DeparturesContext
   extends Pick<CopyProgressContext, 'clock' | 'databases' | 'members' | 'region' | 'self'> {
   readonly copyProgress: NodeCopyProgress;
   readonly gate: WriteGate;
+  /** Closes the live editors and stores their texts. Returns the databases with texts that are still only in memory. */
+  readonly storeLiveTexts: () => Promise<readonly string[]>;
   readonly leaderless: Pick<LeaderlessServices, 'compareAll' | 'place' | 'standingsOf'>;
   readonly ownersWanted: OwnersService['wanted'];
   readonly inbox: Inbox;
@@ -44,6 +46,8 @@ export interface DeparturesContext
 
 export class NodeDepartures implements Departures {
   readonly #context: DeparturesContext;
+  /** The attempts that close the gate once the live texts have passed it. */
+  readonly #closing = new Set<string | undefined>();
 
   constructor(context: DeparturesContext) {
     this.#context = context;
@@ -53,7 +57,7 @@ export class NodeDepartures implements Departures {
   }
 
   isLeaving(): boolean {
-    return this.#context.gate.isClosed;
+    return this.#closing.size > 0 || this.#context.gate.isClosed;
   }
 
   async remove(node: string, change: () => Promise<void>): Promise<'copied' | 'silent'> {
@@ -122,15 +126,24 @@ export class NodeDepartures implements Departures {
   }
 
   async #answer(question: Question): Promise<readonly Extent[]> {
-    const { clock, copyProgress, gate } = this.#context;
+    const { clock, copyProgress, gate, storeLiveTexts } = this.#context;
     switch (question.op) {
       case 'close': {
-        gate.close(question.attempt);
+        this.#closing.add(question.attempt);
+        const unstored = await storeLiveTexts().finally(() => {
+          if (this.#closing.delete(question.attempt)) gate.close(question.attempt);
+        });
         while (gate.isDraining) await pause(clock, pollMs);
         const failed = await this.#compareReplicas();
-        return [...this.#takenAlong(), ...failed];
+        const error = 'a live text could not be stored';
+        return [
+          ...this.#takenAlong(),
+          ...failed,
+          ...unstored.map((database) => ({ database, place: 0, error })),
+        ];
       }
       case 'open':
+        this.#closing.delete(question.attempt);
         gate.open(question.attempt);
         return [];
       case 'extent': {

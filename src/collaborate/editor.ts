@@ -41,6 +41,8 @@ export const closeCodes = {
   tooMuch: 4413,
 } as const;
 
+export const nodeLeaves = 'The node leaves the cluster: connect to another one.';
+
 /** An editor shows itself under one number, and gets a new one when its page is loaded again. */
 const clientsMax = 16;
 /** A page remembers the number and the name of everybody who has been there. */
@@ -82,6 +84,7 @@ export interface EditorContext {
   readonly tenant: Tenant;
   readonly limits: LiveLimits;
   readonly countRefusal: (limit: string) => void;
+  readonly isLeaving: () => boolean;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -192,7 +195,8 @@ export class Editor implements RightsHolder {
 
   /** Closes a connection that has not answered since the last call. */
   beat(): void {
-    if (!this.#isAlive) {
+    // The node reads no answers from a connection that rests.
+    if (!this.#isAlive && !this.#socket.isPaused) {
       this.#socket.terminate();
       return;
     }
@@ -216,7 +220,10 @@ export class Editor implements RightsHolder {
       .catch((error: unknown) => this.#refuse(error))
       .then(() => {
         this.#unread -= 1;
-        if (this.#unread === 0 && this.#socket.isPaused) this.#socket.resume();
+        if (this.#unread > 0 || !this.#socket.isPaused) return;
+        // An answer to a ping may still be unread.
+        this.#isAlive = true;
+        this.#socket.resume();
       });
   }
 
@@ -306,7 +313,9 @@ export class Editor implements RightsHolder {
 
   /** @param isAnswer whether the editor answers the question for everything that the page lacks */
   async #edit(update: Uint8Array, isAnswer: boolean): Promise<void> {
-    const { page } = this.#context;
+    const { isLeaving, page } = this.#context;
+    // No other node would copy these edits.
+    if (isLeaving()) return this.close(closeCodes.stopping, nodeLeaves);
     const edits = await stepsOf([update], this.tenant);
     this.#mustBeSummary(edits.reach);
     // Each editor answers when it connects, also one who may only read.

@@ -35,7 +35,7 @@ export const liveLimits = {
   joinMsMax: 500,
   /** How often a node that did not answer is asked again. */
   askAgainMs: 2_000,
-  /** How long a node that stops tries to store its pages. */
+  /** How long a node that stops or leaves the cluster tries to store its pages. */
   closeMsMax: 5_000,
   /** The greatest time for an answer of another node. */
   answerMsMax: 5_000,

@@ -19,7 +19,7 @@ import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { within } from '../runtime/within.ts';
 import type { ArrivingEditor, Collaboration, LiveFigures } from '../services/collaboration.ts';
-import { closeCodes, Editor, EditorSocket } from './editor.ts';
+import { closeCodes, Editor, EditorSocket, nodeLeaves } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
 import { closedPage, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
 import { Page } from './page.ts';
@@ -28,7 +28,7 @@ import { watchDocuments } from './watching.ts';
 
 /** A user may open this part of the pages that the others leave. */
 const shareOfUser = 0.9;
-/** A node that stops waits so long between its attempts to store a page. */
+/** A node that stops or leaves waits so long between its attempts to store a page. */
 const lastAttemptsMs = 250;
 const stops = 'The node stops: connect again.';
 const replaced = 'The database has been switched or replaced: connect again.';
@@ -43,6 +43,8 @@ export interface PagesContext {
   readonly peers: () => readonly string[];
   /** The name of the node that leads a database, if it has a leader that is known. */
   readonly leader: (database: string) => string | undefined;
+  /** Whether this node is being removed from the cluster, or has been. */
+  readonly isLeaving: () => boolean;
   readonly inbox: Inbox;
   readonly request: (
     peer: string,
@@ -110,13 +112,14 @@ export class Pages implements Collaboration {
       });
     const { head, socket } = takeOver();
     this.#sockets.handleUpgrade(request, socket, head, (webSocket) => {
-      const { clock, onDefect } = this.#context;
+      const { clock, isLeaving, onDefect } = this.#context;
       const editor = new Editor(webSocket, {
         clock,
         page,
         principal: principal(),
         tenant,
         countRefusal,
+        isLeaving,
         onDefect,
         limits: this.#limits,
       });
@@ -146,15 +149,24 @@ export class Pages implements Collaboration {
   async close(): Promise<void> {
     this.#isClosing = true;
     void this.#beats.close();
-    const storing = Promise.all(this.#all().map((page) => this.#storeAtLast(page)));
-    await within(this.#context.clock, this.#limits.closeMsMax, storing);
+    await this.storeAndDismiss(stops);
     for (const page of this.#all()) this.#drop(page, closeCodes.stopping, stops);
   }
 
-  async #storeAtLast(page: Page): Promise<void> {
-    // The page must take no words after its last save.
-    for (const editor of page.editors) editor.close(closeCodes.stopping, stops);
-    while (!(await storeNow(page)) && !page.isRefused) await pause(this.#context.clock, lastAttemptsMs);
+  /** Closes all editors and stores their pages. Returns the databases of the pages that could not be stored in time. */
+  async storeAndDismiss(reason = nodeLeaves): Promise<readonly string[]> {
+    const { clock } = this.#context;
+    const unstored = new Set(this.#all());
+    let isOver = false;
+    const store = async (page: Page) => {
+      // The page must take no words after its last save.
+      for (const editor of page.editors) editor.close(closeCodes.stopping, reason);
+      while (!isOver && !(await storeNow(page)) && !page.isRefused) await pause(clock, lastAttemptsMs);
+      unstored.delete(page);
+    };
+    await within(clock, this.#limits.closeMsMax, Promise.all([...unstored].map(store)));
+    isOver = true;
+    return [...new Set([...unstored].map(({ database }) => database.name))];
   }
 
   figures(): LiveFigures {

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import type { WebSocket } from 'ws';
 import { Doc } from 'yjs';
 import { editMessage } from '../../src/collaborate/messages.ts';
 import type { PagesContext } from '../../src/collaborate/pages.ts';
@@ -100,8 +101,8 @@ describe('a live document', () => {
   });
 
   /** The node has taken a word whose editor has left, and no attempt to store it has succeeded. */
-  async function openWithUnstored(error = failure('no_leader')) {
-    const world = await open();
+  async function openWithUnstored(error = failure('no_leader'), limits: PagesContext['limits'] = {}) {
+    const world = await open({ limits });
     const refused = vi.spyOn(world.app.databases.get('pages'), 'edit').mockRejectedValue(error);
     const editor = world.edit('home');
     await expect.poll(() => editor.provider.synced).toBe(true);
@@ -111,6 +112,27 @@ describe('a live document', () => {
     await expect.poll(() => world.pages.figures().editors).toBe(0);
     return { ...world, refused };
   }
+
+  it('is named to a node that leaves the cluster until it is stored', async () => {
+    const { pages, refused, stored } = await openWithUnstored(undefined, { closeMsMax: 1 });
+    expect(await pages.storeAndDismiss()).toEqual(['pages']);
+    refused.mockRestore();
+    await expect.poll(() => pages.storeAndDismiss()).toEqual([]);
+    expect((await stored('home')).text).toBe('Hello');
+  });
+
+  it('takes no more words at a node that was removed', async () => {
+    let isRemoved = false;
+    const { edit, pages, stored } = await open({ isLeaving: () => isRemoved });
+    const editor = edit('home');
+    await expect.poll(() => editor.provider.synced).toBe(true);
+    const closed = new Promise((resolve) => editor.provider.once('connection-close', resolve));
+    isRemoved = true;
+    editor.text.insert(0, 'Hello');
+    expect(await closed).toMatchObject({ code: 1012 });
+    await pages.close();
+    expect((await stored('home')).text).toBeUndefined();
+  });
 
   /** As a move into a region does, and a state that is fetched from the leader. */
   function replaceReplica({ app: { databases } }: World, incarnation: string) {
@@ -418,7 +440,7 @@ describe('limits', () => {
   });
 
   it('count the presence of each person, not of the crowd that an editor sends back', async () => {
-    const { edit } = await open({ limits: { presenceBytesMax: 1_000, toldAtOnceMax: 2, beatMs: 60_000 } });
+    const { edit } = await open({ limits: { presenceBytesMax: 1_000, toldAtOnceMax: 2 } });
     const crowd: LiveEditor[] = [];
     for (const letter of 'abcdef') {
       const { provider, text } = crowd[crowd.push(edit('home')) - 1]!;
@@ -431,7 +453,7 @@ describe('limits', () => {
   });
 
   it('send a crowd the changes of a moment together', async () => {
-    const { edit } = await open({ limits: { toldAtOnceMax: 1, gatheringPerEditorMs: 20, beatMs: 60_000 } });
+    const { edit } = await open({ limits: { toldAtOnceMax: 1, gatheringPerEditorMs: 20 } });
     const [ann, ben] = [edit('home'), edit('home')];
     await expect.poll(() => ann.provider.synced && ben.provider.synced).toBe(true);
     const heard = vi.fn();
@@ -443,6 +465,42 @@ describe('limits', () => {
     await expect.poll(() => ben.provider.awareness.getStates().get(ann.doc.clientID)).toEqual({ at: 99 });
     expect(ben.read()).toBe(ann.read());
     expect(heard.mock.calls.length).toBeLessThan(20);
+  });
+
+  it('end a silent connection, but not while the node is too busy to read its answers', async () => {
+    const beatMs = 77_777;
+    const beats: (() => void)[] = [];
+    const after: typeof systemClock.after = (ms, work) => {
+      if (ms !== beatMs) return systemClock.after(ms, work);
+      beats.push(work);
+      return () => {};
+    };
+    const beatTwice = async () => {
+      for (const _ of [1, 2]) (await vi.waitUntil(() => beats.shift()))();
+    };
+    const { app, edit, pages, stored } = await open({ clock: { ...systemClock, after }, limits: { beatMs } });
+    const database = app.databases.get('pages');
+    let allow = () => {};
+    const verdict = new Promise<undefined>((resolve) => {
+      allow = () => resolve(undefined);
+    });
+    vi.spyOn(database, 'hasValidation', 'get').mockReturnValueOnce(true);
+    const asked = vi.spyOn(database, 'refusalOf').mockReturnValue(verdict);
+    const editor = edit('home');
+    await expect.poll(() => editor.provider.synced).toBe(true);
+    const onClose = vi.fn();
+    editor.provider.on('connection-close', onClose);
+    for (const letter of 'ba') editor.text.insert(0, letter);
+    await expect.poll(() => asked.mock.calls.length).toBe(1);
+    await beatTwice();
+    allow();
+    await expect.poll(async () => (await stored('home')).text).toBe('ab');
+    expect(onClose).not.toHaveBeenCalled();
+    const socket = editor.provider.ws as unknown as WebSocket;
+    socket.pause();
+    await beatTwice();
+    await expect.poll(() => pages.figures().editors).toBe(0);
+    socket.terminate();
   });
 
   it('keep a node from opening more than it has room for', async () => {

@@ -10,7 +10,7 @@ import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-e
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
 /** Times that a test can wait for. */
-const quick = { pauseMs: 20, waitMsMax: 100, lingerMs: 50, beatMs: 200, joinMsMax: 100 };
+const quick = { pauseMs: 20, waitMsMax: 100, lingerMs: 50, joinMsMax: 100 };
 
 const editors: LiveEditor[] = [];
 const closers: (() => Promise<void>)[] = [];
@@ -36,6 +36,7 @@ export function openPages(databases: Databases, changes: Partial<PagesContext> =
     memoryOfUserBytesMax: 128_000_000,
     peers: () => [],
     leader: () => undefined,
+    isLeaving: () => false,
     request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'no peers')),
     onDefect: (error) => defects.push(error),
     ...changes,

@@ -7,6 +7,7 @@ export const findings: Readonly<Record<string, string>> = {
   'a bootstrapping leaderless replica takes a write that the validation function forbids':
     '120 grow:8579+2070 cut:5510+899 write:6476+383',
   'a switch loses the words of a live editor who has left': '32 edit-live:15+0 switch:2+450',
+  'a removed node takes the words of a live editor with it': '5113 edit-live:7120+0 shrink:5201+150',
   'a live text that a former leader cannot store is logged as a defect':
     '1020 restart:3072+598 edit-live:5313+29 cut:2358+355',
   'an answer that breaks off in the process looks like a file that cannot be written':
