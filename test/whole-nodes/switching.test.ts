@@ -33,7 +33,7 @@ it.each([
   'switches from %s to %s on %s although a node with the role "%s" %s',
   async (from, to, cluster, role, loss) => {
     const seed = seeds[cluster];
-    const { broken, story } = await runPlan({ seed, steps: [] }, async (world) => {
+    const prelude = async (world: World) => {
       const { members } = world.cluster;
       const random = new SeededRandom(seed);
       const shown = async () => (await world.insist('admin', 'GET /notes/_replication')).json;
@@ -58,7 +58,8 @@ it.each([
         const { rows } = (await world.ask('admin', member, 'GET /notes/_all_docs')).json;
         expect(rows.map(({ id }: { id: string }) => id)).toEqual(ids);
       }
-    });
+    };
+    const { broken, story } = await runPlan({ seed, steps: [] }, { prelude });
     expect(broken && [...story.slice(-15), broken.message].join('\n')).toBeUndefined();
   },
 );
