@@ -5,7 +5,7 @@ import { runPlan } from './run.ts';
 import { failureText } from './search/report.ts';
 
 /** Together they have every kind of step and every strategy. A new kind of step changes the plans, so choose them anew then. */
-const seeds = [3, 10, 29, 56, 389, 1063];
+const seeds = [3, 10, 29, 56, 74, 389];
 
 async function expectToHold(plan: Plan): Promise<void> {
   const { broken } = await runPlan(plan);
