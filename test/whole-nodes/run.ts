@@ -63,12 +63,15 @@ async function play(
   await setUp(world, layoutOf(plan.seed));
   await prelude?.(world);
   const going = new Map<Promise<void>, string>();
-  for (const { delayMs, kind, seed } of plan.steps) {
+  for (const [place, { delayMs, kind, seed }] of plan.steps.entries()) {
     await world.time.wait(delayMs);
     if (world.cluster.isClosed) return;
     for (const other of going.values()) met.add([kind, other].sort().join(' '));
     world.say(`── ${kind}:${seed}`);
-    const running = steps.get(kind)!.run(world, new SeededRandom(seed).fork(kind)).catch(world.fail);
+    // Steps make names from their choices, so two steps with one seed must not choose alike.
+    const twins = plan.steps.slice(0, place).filter((other) => other.kind === kind && other.seed === seed);
+    const random = new SeededRandom(seed).fork(kind + '+'.repeat(twins.length));
+    const running = steps.get(kind)!.run(world, random).catch(world.fail);
     going.set(running, kind);
     void running.then(() => going.delete(running));
   }

@@ -63,8 +63,7 @@ function openEditor({ database, host, world }: Place, person: Person, random: Se
     }
   }
   const doc = new Doc();
-  // Two steps may have the same seed.
-  doc.clientID = (random.word() + Math.round(world.time.ranMs)) >>> 0;
+  doc.clientID = random.word();
   const provider = new WebsocketProvider(
     `${host.url.replace('http', 'ws')}/${database.name}/_collaborate`,
     'page',
