@@ -129,6 +129,6 @@ async function serve(tenants: Map<Tenant, Set<() => void>>): Promise<void> {
 }
 
 /** Resolves when the work that was let go has come to its next real wait: a tick asked for by a microtask follows all microtasks. */
-function promisesSettled(): Promise<void> {
+export function promisesSettled(): Promise<void> {
   return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
 }

@@ -2,22 +2,21 @@ import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import { node } from '../../src/cli/node.ts';
 import { promote } from '../../src/cli/promote.ts';
+import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { promoteLearners } from './members.ts';
 import { Operator } from './operator.ts';
-import { runPlan } from './run.ts';
 import type { World } from './world.ts';
 
 const seeds = { oneNode: 7, threeNodes: 6, aloneInRegion: 5179 };
 
 /** The run ends as every run does: all must become well, and the replicas must agree. */
-async function expectToHold(seed: number, work: (world: World) => Promise<void>): Promise<void> {
+async function expectToRecover(seed: number, work: (world: World) => Promise<void>): Promise<void> {
   const prelude = async (world: World) => {
     await work(world);
     await promoteLearners(world, new SeededRandom(seed));
   };
-  const { broken, story } = await runPlan({ seed, steps: [] }, { prelude });
-  expect(broken && [...story.slice(-15), broken.message].join('\n')).toBeUndefined();
+  await expectToHold({ seed, steps: [] }, { prelude });
 }
 
 async function startJoining({ cluster }: World, through: Host): Promise<Host> {
@@ -40,13 +39,13 @@ async function insist(world: World, command: typeof node, at: Host, ...words: st
 }
 
 it('adds nodes that have just started', () =>
-  expectToHold(seeds.oneNode, async (world) => {
+  expectToRecover(seeds.oneNode, async (world) => {
     const first = world.cluster.members[0]!;
     for (let count = 0; count < 3; count += 1) await add(world, await startJoining(world, first), first);
   }));
 
 it('adds a node that was told to join through a node that knows no members yet', () =>
-  expectToHold(seeds.oneNode, async (world) => {
+  expectToRecover(seeds.oneNode, async (world) => {
     const first = world.cluster.members[0]!;
     const outsider = await startJoining(world, first);
     await world.time.wait(2_000);
@@ -59,7 +58,7 @@ it('adds a node that was told to join through a node that knows no members yet',
 it.each(['its', 'an empty'])(
   'lets a member with %s disk follow a leader that was added while it was away',
   (disk) =>
-    expectToHold(seeds.threeNodes, async (world) => {
+    expectToRecover(seeds.threeNodes, async (world) => {
       const [first, second, away] = world.cluster.members as [Host, Host, Host];
       const peers = Object.fromEntries([first, second, away].map(({ name, url }) => [name, url]));
       await away.stop();
@@ -74,7 +73,7 @@ it.each(['its', 'an empty'])(
 );
 
 it('lets a node that stopped while it entered its region find a leader that entered later', () =>
-  expectToHold(seeds.aloneInRegion, async (world) => {
+  expectToRecover(seeds.aloneInRegion, async (world) => {
     const { cluster, story, time } = world;
     const first = cluster.members[0]!;
     const untilRegion = (isSo: (region: { leader: string; nodes: { kind: string }[] }) => boolean) =>
@@ -97,7 +96,7 @@ it('lets a node that stopped while it entered its region find a leader that ente
   }));
 
 it('says that the members are not confirmed while a leader that is cut off has added a node', () =>
-  expectToHold(seeds.threeNodes, async (world) => {
+  expectToRecover(seeds.threeNodes, async (world) => {
     const { cluster, network } = world;
     const operator = Operator.of(world);
     const { json } = await world.insist('admin', 'GET /_cluster/nodes');

@@ -5,7 +5,7 @@ import { node } from '../../src/cli/node.ts';
 import { OptionsError } from '../../src/config.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
-import { type Answer, isOk, textOf, type World } from './world.ts';
+import { type Answer, isOk, type World } from './world.ts';
 
 /** Starts a node with `--join`, in the region of one of the members. */
 export async function startNewNode(world: World, random: SeededRandom): Promise<Host> {
@@ -22,13 +22,9 @@ export async function startNewNode(world: World, random: SeededRandom): Promise<
 
 /** The kind of each member, by name, from the first node whose list is confirmed. */
 async function kindsOfMembers(world: World): Promise<Map<string, string>> {
-  const { members } = world.cluster;
-  let [answer, attempts]: [Answer | undefined, number] = [undefined, 0];
-  await world.eventually('the cluster recovers', async () => {
-    answer = await world.ask('admin', members[attempts++ % members.length]!, 'GET /_cluster/nodes');
-    return isOk(answer) && !answer.json.unconfirmed ? undefined : `GET /_cluster/nodes: ${textOf(answer)}`;
-  });
-  return new Map(answer!.json.nodes.map(({ kind, name }: Record<string, string>) => [name, kind]));
+  const isConfirmed = (answer: Answer) => isOk(answer) && !answer.json.unconfirmed;
+  const { json } = await world.askUntil(isConfirmed, 'admin', 'GET /_cluster/nodes');
+  return new Map(json.nodes.map(({ kind, name }: Record<string, string>) => [name, kind]));
 }
 
 /** Runs `tercet node …` until the members are as wanted: the command may fail although it has done its work. */

@@ -1,6 +1,6 @@
 /** Starts the cluster of a run, and makes its people and databases as the manual says. */
 
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../src/sharing/names.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type Person, people, type World } from './world.ts';
@@ -56,8 +56,4 @@ async function createShared(world: World, template: string, layout: DatabaseLayo
   });
   await world.insist('ben', `POST /${name}/_join`, { secret });
   return name;
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
 }

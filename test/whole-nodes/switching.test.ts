@@ -2,10 +2,10 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { changeMembers, promoteLearners } from './members.ts';
 import { Operator } from './operator.ts';
-import { runPlan } from './run.ts';
 import type { World } from './world.ts';
 
 const seeds = { 'four nodes': 40, 'two regions': 11 };
@@ -59,7 +59,6 @@ it.each([
         expect(rows.map(({ id }: { id: string }) => id)).toEqual(ids);
       }
     };
-    const { broken, story } = await runPlan({ seed, steps: [] }, { prelude });
-    expect(broken && [...story.slice(-15), broken.message].join('\n')).toBeUndefined();
+    await expectToHold({ seed, steps: [] }, { prelude });
   },
 );

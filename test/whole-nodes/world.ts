@@ -177,12 +177,22 @@ export class World {
   }
 
   /** Repeats a request at one member after the other, until it succeeds or gets the `other` status. */
-  async insist(who: Person | 'admin', line: string, body?: unknown, other?: number): Promise<Answer> {
+  insist(who: Person | 'admin', line: string, body?: unknown, other?: number): Promise<Answer> {
+    return this.askUntil((answer) => isOk(answer) || answer.status === other, who, line, body);
+  }
+
+  /** Repeats a request at one member after the other, until its answer is as wanted. */
+  async askUntil(
+    isWanted: (answer: Answer) => boolean,
+    who: Person | 'admin',
+    line: string,
+    body?: unknown,
+  ): Promise<Answer> {
     const { members } = this.cluster;
     let [answer, attempts]: [Answer | undefined, number] = [undefined, 0];
     await this.eventually('the cluster recovers', async () => {
       answer = await this.ask(who, members[attempts++ % members.length]!, line, body);
-      return isOk(answer) || answer.status === other ? undefined : `${line}: ${textOf(answer)}`;
+      return isWanted(answer) ? undefined : `${line}: ${textOf(answer)}`;
     });
     return answer!;
   }

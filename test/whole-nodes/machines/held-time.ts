@@ -7,6 +7,7 @@ import { setTimeout as realTimeout } from 'node:timers';
 import { EventQueue } from '../../../simulation/event-queue.ts';
 import { pause } from '../../../src/runtime/pause.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
+import { promisesSettled } from '../../../src/runtime/time-slices.ts';
 
 const startedAt = Date.UTC(2030, 0, 1);
 /** A loop that waits for the clock without a timer would otherwise never end. */
@@ -65,7 +66,7 @@ export class HeldTime implements Clock {
       while (this.#timers.nextAt() === atMs) {
         this.#timers.take()!.run!();
         // Node settles promises between two timers.
-        await new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+        await promisesSettled();
       }
     }
     return work;
