@@ -14,8 +14,8 @@ import { settingsFrom } from '../src/leaderless/core/presets.ts';
 import { digest128 } from '../src/runtime/digest.ts';
 import { systemClock } from '../src/runtime/system-clock.ts';
 import { systemRandom } from '../src/runtime/system-random.ts';
-import { noFunctions } from '../src/services/test-functions.ts';
 import { openLevelStore } from '../src/store/level-store.ts';
+import { noFunctions } from '../test/support/no-functions.ts';
 import { database } from './database-requests.ts';
 
 export const leaderless: CreateOptions = {

@@ -10,7 +10,7 @@ const read = (path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
 function sourceDigest() {
   const paths = readdirSync('src', { recursive: true })
     .map((path) => `src/${path.replaceAll('\\', '/')}`)
-    .filter((path) => path.endsWith('.ts') && !/\.test\.ts$|\/test-[^/]*$/.test(path));
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.test.ts'));
   const digest = createHash('sha256');
   for (const path of paths.sort()) digest.update(`${path}\0${read(path)}\0`);
   return digest.digest('hex');

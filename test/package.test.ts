@@ -200,7 +200,7 @@ describe('the published package', () => {
   it('holds no tests and no sources', () => {
     const surplus = paths.filter(
       (path) =>
-        /\.test\.|\/test-/.test(path) ||
+        /\.test\./.test(path) ||
         (/\.ts$/.test(path) && !path.endsWith('.d.ts')) ||
         /^(src|test|bench|simulation)\//.test(path),
     );

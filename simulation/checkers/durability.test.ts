@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { unanswered, write } from '../../test/support/history-records.ts';
 import { type AppliedWrite, absent, type WriteResult } from '../history.ts';
 import { checkDurability } from './durability.ts';
-import { unanswered, write } from './test-records.ts';
 
 const applied: AppliedWrite[] = [{ index: 1, document: 'd1', expected: absent, value: 1, isLate: false }];
 const none = new Set<number>();

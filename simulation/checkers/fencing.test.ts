@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { write } from '../../test/support/history-records.ts';
 import { absent } from '../history.ts';
 import { FencingChecker } from './fencing.ts';
-import { write } from './test-records.ts';
 
 describe('fencing', () => {
   it('accepts a leader a term, and terms that grow', () => {

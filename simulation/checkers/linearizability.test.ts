@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { conflict, read, unanswered, write } from '../../test/support/history-records.ts';
 import { absent, type ClientRecord, type TransactionRecord } from '../history.ts';
 import { SeededRandom } from '../random.ts';
 import { checkLinearizability, checkTransactions } from './linearizability.ts';
-import { conflict, read, unanswered, write } from './test-records.ts';
 
 const good: Record<string, readonly ClientRecord[]> = {
   'operations one after the other': [

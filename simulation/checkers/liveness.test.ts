@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { unanswered, write } from '../../test/support/history-records.ts';
 import { absent } from '../history.ts';
 import { checkLeaderDisk, checkLiveness } from './liveness.ts';
-import { unanswered, write } from './test-records.ts';
 
 const times = { healedAt: 10_000_000, dueAt: 20_000_000 };
 

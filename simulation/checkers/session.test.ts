@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { read, write } from '../../test/support/history-records.ts';
 import { type AppliedWrite, absent } from '../history.ts';
 import { checkSessions } from './session.ts';
-import { read, write } from './test-records.ts';
 
 const applied: AppliedWrite[] = [
   { index: 4, document: 'd1', expected: absent, value: 1, isLate: false },

@@ -1,7 +1,16 @@
 import { describe, expect, it } from 'vitest';
+import {
+  acted,
+  all,
+  answers,
+  outcomes,
+  played,
+  sent,
+  shown,
+  states,
+} from '../../test/support/laboratory-runs.ts';
 import type { Run } from './run.ts';
 import type { Action } from './setup.ts';
-import { acted, all, answers, outcomes, played, sent, shown, states } from './test-runs.ts';
 
 const write = (node: string, value: string): Action => ({ kind: 'write', client: 'minsu', node, value });
 const read = (node: string): Action => ({ kind: 'read', client: 'minsu', node });

@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { played } from '../../test/support/laboratory-runs.ts';
 import { LaboratoryError } from './limits.ts';
 import { type Link, parseLink, renderLink } from './link.ts';
 import { replay } from './replay.ts';
-import { played } from './test-runs.ts';
 
 const write = (value: string) => ({ kind: 'write', client: 'minsu', node: 'n1', value }) as const;
 

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { all, answers, isWide, seeds, states } from '../../test/support/laboratory-runs.ts';
 import { SeededRandom } from '../random.ts';
 import { catalog, loadScenario } from './catalog.ts';
 import { namesOf } from './engine/stage.ts';
@@ -7,7 +8,6 @@ import type { Happening, HappeningOf } from './happening.ts';
 import { parseLink, renderLink } from './link.ts';
 import type { Run } from './run.ts';
 import type { Action, Setup, TimedAction } from './setup.ts';
-import { all, answers, isWide, seeds, states } from './test-runs.ts';
 
 function randomAction(random: SeededRandom, setup: Setup): Action {
   const node = random.pick(namesOf(setup, 'node', 'phone'));

@@ -1,11 +1,20 @@
 import { describe, expect, it } from 'vitest';
+import {
+  all,
+  answers,
+  isWide,
+  outcomes,
+  played,
+  seeds,
+  shown,
+  states,
+} from '../../test/support/laboratory-runs.ts';
 import { catalog, loadScenario } from './catalog.ts';
 import { type Claim, type Claims, factOf, fits, type Sequence, stateFact } from './claims.ts';
 import type { Happening } from './happening.ts';
 import { wordFor } from './names.ts';
 import type { Run, Text } from './run.ts';
 import type { Action } from './setup.ts';
-import { all, answers, isWide, outcomes, played, seeds, shown, states } from './test-runs.ts';
 
 const asking = (run: Run) => run.chapters.find(({ question }) => question)!.at;
 

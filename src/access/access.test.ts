@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { TestClock } from '../../test/support/test-clock.ts';
 import type { DocumentRevision } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { Credentials, Principal } from '../services/services.ts';
 import { createAccess } from './access.ts';
 import { hashPassword, hashToMembers } from './password.ts';
 import { provePeer } from './peer-proof.ts';
-import { testClock } from './test-clock.ts';
 
 const hashIterations = 10;
 const secret = 'the secret of the cluster';
@@ -24,7 +24,7 @@ const basic = (name: string, password: string): Credentials => ({
 const cookieOf = (setCookie: string): Credentials => ({ ...nothing, cookie: setCookie.split(';')[0] });
 
 async function openAccess(admins: Record<string, string> = { root: 'toor' }, catchUp?: () => Promise<void>) {
-  const clock = testClock();
+  const clock = new TestClock(1_800_000_000_000);
   const users = new Map<string, DocumentRevision>();
   let writes = 0;
   const access = await createAccess({
@@ -117,7 +117,7 @@ describe('Basic auth', () => {
     expect(access.authenticate(basic('root', 'toor'))).toBeInstanceOf(Promise);
     await login(basic('root', 'toor'));
     expect(access.authenticate(basic('root', 'toor'))).toMatchObject({ name: 'root' });
-    clock.advance(300_000);
+    clock.jump(300_000);
     expect(access.authenticate(basic('root', 'toor'))).toBeInstanceOf(Promise);
   });
 
@@ -149,7 +149,7 @@ describe('guessing', () => {
       status: 429,
       reason: 'Too many failed logins; wait 1 s and try again.',
     });
-    clock.advance(1_000);
+    clock.jump(1_000);
     expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root' });
   });
 
@@ -168,7 +168,7 @@ describe('guessing', () => {
     await setUser('anna', 'right');
     await login(basic('anna', 'right'));
     // The remembered login is forgotten after this time, so the password is checked again.
-    clock.advance(300_000);
+    clock.jump(300_000);
     const flood = Array.from({ length: 320 }, (_, index) => login(basic(`nobody ${index}`, 'x')));
     const outcomes = Promise.allSettled(flood);
     const [anna, elsewhere] = await Promise.all([
@@ -274,7 +274,7 @@ describe('sessions', () => {
     const { cookie } = cookieOf((await access.openSession('anna', 'x', 'a')).setCookie);
     const both = { ...basic('root', 'toor'), cookie };
     expect(await access.authenticate(both)).toMatchObject({ name: 'anna', isAdmin: false });
-    clock.advance(601_000);
+    clock.jump(601_000);
     expect(await access.authenticate(both)).toMatchObject({ name: 'root' });
   });
 
@@ -297,9 +297,9 @@ describe('sessions', () => {
     const { access, clock } = await openAccess();
     const { setCookie } = await access.openSession('root', 'toor', 'a');
     expect(access.renewedSessionCookie?.(cookieOf(setCookie))).toBeUndefined();
-    clock.advance(61_000);
+    clock.jump(61_000);
     const renewed = access.renewedSessionCookie?.(cookieOf(setCookie));
-    clock.advance(550_000);
+    clock.jump(550_000);
     expect(access.authenticate(cookieOf(setCookie))).toMatchObject({ by: 'anonymous' });
     expect(access.authenticate(cookieOf(renewed!))).toMatchObject({ name: 'root' });
   });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { TestClock } from '../../test/support/test-clock.ts';
 import type { Access, Principal } from '../services/services.ts';
 import { createAccess } from './access.ts';
 import { formatOnBehalfOf, parseOnBehalfOf } from './on-behalf-of.ts';
 import { provePeer } from './peer-proof.ts';
-import { testClock } from './test-clock.ts';
 
 const secret = 'the secret of the cluster';
 const request = { method: 'PUT', target: '/ledger/entry' };
@@ -14,7 +14,7 @@ const anna: Principal = {
   isPeer: false,
   by: 'basic',
 };
-const clock = testClock();
+const clock = new TestClock(1_800_000_000_000);
 
 function openAccess(withSecret: string | undefined): Promise<Access> {
   return createAccess({

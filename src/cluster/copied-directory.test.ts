@@ -2,8 +2,8 @@ import { cp, mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { useStore } from '../../test/support/data-directories.ts';
 import { isCopied, isCopy, placeOfDirectory } from './copied-directory.ts';
-import { useStore } from './test-directories.ts';
 
 let parent: string;
 let directory: string;

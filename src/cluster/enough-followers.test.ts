@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { edit } from '../../test/support/memory-database.ts';
+import { TestLog } from '../../test/support/scripted-log.ts';
 import type { AckSettings } from '../database/model.ts';
-import { edit } from '../database/test-database.ts';
 import type { AckWish } from '../database/writing/writes.ts';
-import { TestLog } from './test-log.ts';
 
 const byTwo: AckSettings = { policy: 'semi-sync', followers: 2, onTimeout: 'fail', timeoutMs: 1_000 };
 const choice = (ack: AckSettings) => ({ strategy: 'single-leader', ack }) as const;

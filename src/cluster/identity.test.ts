@@ -13,8 +13,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { useStore } from '../../test/support/data-directories.ts';
 import { openIdentity, rememberPlace, rememberSeparated } from './identity.ts';
-import { useStore } from './test-directories.ts';
 
 const directories: string[] = [];
 afterEach(async () => {

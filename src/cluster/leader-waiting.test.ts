@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
+import { closeClusterNodes, startClusterNode } from '../../test/support/single-leader-nodes.ts';
 import { waitingMax } from '../log/leadership.ts';
-import { closeClusterNodes, startClusterNode } from './test-clusters.ts';
 
 afterEach(closeClusterNodes);
 

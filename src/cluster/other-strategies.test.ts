@@ -1,12 +1,12 @@
 /** Databases of the group whose content does not travel by its log: multi-leader and leaderless ones. */
 
 import { describe, expect, it } from 'vitest';
+import { bodyValue, write } from '../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../test/support/scripted-log.ts';
+import { transfer } from '../../test/support/state-transfer.ts';
 import type { ReplicationChoice } from '../database/model.ts';
-import { bodyValue, write } from '../database/test-database.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { type Command, decodeCommand, encodeCommand } from '../log/catalog/commands.ts';
-import { transfer } from '../log/state-transfer/test-state-transfer.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from './test-log.ts';
 
 const settings: LeaderlessSettings = {
   preset: 'dynamo',

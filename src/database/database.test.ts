@@ -1,7 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../document/graph/revision.ts';
-import { failure } from '../errors.ts';
-import { createMemoryStore } from '../store/memory-store.ts';
 import {
   arrival,
   bodyOf,
@@ -13,7 +10,10 @@ import {
   openTestDatabases,
   revisionOf,
   write,
-} from './test-database.ts';
+} from '../../test/support/memory-database.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { failure } from '../errors.ts';
+import { createMemoryStore } from '../store/memory-store.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);

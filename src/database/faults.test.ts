@@ -1,11 +1,6 @@
 /** What a database reports and keeps when something fails half-way, or happens at the worst moment. */
 
 import { describe, expect, it, vi } from 'vitest';
-import { failure } from '../errors.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import type { KeyRange } from '../store/store.ts';
-import type { Database } from './database.ts';
 import {
   arrival,
   collectChanges,
@@ -14,7 +9,12 @@ import {
   openTestDatabase,
   openTestDatabases,
   write,
-} from './test-database.ts';
+} from '../../test/support/memory-database.ts';
+import { failure } from '../errors.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
+import type { KeyRange } from '../store/store.ts';
+import type { Database } from './database.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { edit, openTestDatabase } from '../../test/support/memory-database.ts';
 import { openLevelStore } from '../store/level-store.ts';
-import { edit, openTestDatabase } from './test-database.ts';
 
 const ids = (from: number, count: number) => Array.from({ length: count }, (_, at) => from + at);
 

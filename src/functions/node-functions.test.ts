@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { bodyOf, edit, openTestDatabases, revisionOf } from '../../test/support/memory-database.ts';
 import type { DesignText, DocumentRevision } from '../database/model.ts';
-import { bodyOf, edit, openTestDatabases, revisionOf } from '../database/test-database.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors.ts';
 import { NodeFunctions } from './node-functions.ts';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { arrival } from '../database/test-database.ts';
-import { closeReplicaNodes, startReplicas } from './test-replicas.ts';
+import { closeReplicaNodes, startReplicas } from '../../test/support/leaderless-nodes.ts';
+import { arrival } from '../../test/support/memory-database.ts';
 
 afterEach(closeReplicaNodes);
 

@@ -1,14 +1,14 @@
 /** Data that the disk of one node damaged comes back from the other nodes, with the same sequences. */
 
 import { afterAll, expect, test } from 'vitest';
+import { bodyValue, write } from '../../test/support/memory-database.ts';
+import { until } from '../../test/support/peer-nodes.ts';
 import {
   type ClusterNode,
   closeClusterNodes,
   leaderAmong,
   startClusterNode,
-} from '../cluster/test-clusters.ts';
-import { bodyValue, write } from '../database/test-database.ts';
-import { until } from '../peers/test-peers.ts';
+} from '../../test/support/single-leader-nodes.ts';
 import { DatabaseKeys, keyKinds } from '../store/keys.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 5_000 } as const;

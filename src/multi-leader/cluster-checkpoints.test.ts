@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { openTestDatabases, write } from '../database/test-database.ts';
+import { openTestDatabases, write } from '../../test/support/memory-database.ts';
 import { ClusterCheckpoints } from './cluster-checkpoints.ts';
 import type { Checkpoint } from './core/checkpoint.ts';
 

@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { arrival, openTestDatabases } from '../../test/support/memory-database.ts';
+import { noFunctions } from '../../test/support/no-functions.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { arrival, openTestDatabases } from '../database/test-database.ts';
 import { digestOf, type Revision } from '../document/graph/revision.ts';
 import { derivedTombstone } from '../document/graph/tree-projection.ts';
 import { digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { noFunctions } from '../services/test-functions.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
 import type { TransferAttachment, TransferDocument } from './endpoint.ts';
 import { LocalEndpoint } from './local-endpoint.ts';

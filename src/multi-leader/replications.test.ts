@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { openTestDatabases, write } from '../../test/support/memory-database.ts';
+import { openTestReplications } from '../../test/support/replications.ts';
 import type { Databases } from '../database/databases.ts';
-import { openTestDatabases, write } from '../database/test-database.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import type { Principal } from '../services/services.ts';
 import type { NodeReplications } from './replications.ts';
-import { openTestReplications } from './test-replications.ts';
 
 let databases: Databases;
 let replications: NodeReplications;

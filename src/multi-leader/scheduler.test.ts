@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { closedUrl } from '../../test/ports.ts';
+import { openTestDatabases, write } from '../../test/support/memory-database.ts';
+import { noFunctions } from '../../test/support/no-functions.ts';
 import type { Databases } from '../database/databases.ts';
-import { openTestDatabases, write } from '../database/test-database.ts';
 import { digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import { noFunctions } from '../services/test-functions.ts';
 import type { LedDatabases } from './ends.ts';
 import { type ReplicationRequest, replicationDefaults } from './replication-request.ts';
 import { Scheduler } from './scheduler.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
+import { openTestDatabases, write } from '../../test/support/memory-database.ts';
 import type { Databases } from '../database/databases.ts';
 import { ackDefault } from '../database/replication-default.ts';
-import { openTestDatabases, write } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { createLog } from '../runtime/pino-log.ts';

@@ -2,8 +2,6 @@ import { createServer } from 'node:http';
 import { type AddressInfo, createConnection, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
-import { packFrames } from './peer-frames.ts';
-import { acceptanceHead, answerToProve, proofHeader, targetOf } from './peer-handshake.ts';
 import {
   bytesOf,
   closeTestNodes,
@@ -15,7 +13,9 @@ import {
   type TestNode,
   until,
   untilUp,
-} from './test-peers.ts';
+} from '../../test/support/peer-nodes.ts';
+import { packFrames } from './peer-frames.ts';
+import { acceptanceHead, answerToProve, proofHeader, targetOf } from './peer-handshake.ts';
 
 afterEach(closeTestNodes);
 

@@ -1,11 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
-import type { Clock } from '../runtime/ports.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { TestClock } from '../runtime/test-clock.ts';
-import { PeerRefusal } from './peer-acceptor.ts';
-import { PeerRequestError } from './peer-link.ts';
 import {
   bytesOf,
   closeTestNodes,
@@ -16,7 +11,12 @@ import {
   type TestNode,
   until,
   untilUp,
-} from './test-peers.ts';
+} from '../../test/support/peer-nodes.ts';
+import { TestClock } from '../../test/support/test-clock.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { PeerRefusal } from './peer-acceptor.ts';
+import { PeerRequestError } from './peer-link.ts';
 
 afterEach(closeTestNodes);
 

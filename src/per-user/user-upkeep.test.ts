@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TestLog } from '../cluster/test-log.ts';
+import { edit, write } from '../../test/support/memory-database.ts';
+import { TestLog } from '../../test/support/scripted-log.ts';
 import { replicationDefault } from '../database/replication-default.ts';
 import { adminsOnly } from '../database/settings.ts';
-import { edit, write } from '../database/test-database.ts';
 import { failure } from '../errors.ts';
 import { perUserSection } from '../per-user-settings.ts';
 import { createLog } from '../runtime/pino-log.ts';

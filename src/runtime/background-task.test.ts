@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { TestClock } from '../../test/support/test-clock.ts';
 import { BackgroundTask, type Backoff, type NextRun } from './background-task.ts';
-import { TestClock } from './test-clock.ts';
 
 /** Times are multiples of ten, so no beat comes so soon that beat.ts leaves it out. */
 const time = fc.integer({ min: 1, max: 8 }).map((tens) => 10 * tens);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { TestClock } from '../../test/support/test-clock.ts';
 import { atNextBeat } from './beat.ts';
-import { TestClock } from './test-clock.ts';
 
 it.each([
   [130, 250],

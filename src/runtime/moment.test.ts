@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
+import { uncaughtDuring } from '../../test/support/uncaught-errors.ts';
 import { Moment } from './moment.ts';
-import { uncaughtDuring } from './test-uncaught.ts';
 
 afterEach(() => {
   vi.useRealTimers();

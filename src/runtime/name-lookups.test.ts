@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { TestClock } from '../../test/support/test-clock.ts';
 import { sharedResolver, slowLookupMs } from './name-lookups.ts';
-import { TestClock } from './test-clock.ts';
 
 const deadMs = 20_000;
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { TestClock } from './test-clock.ts';
+import { TestClock } from '../../test/support/test-clock.ts';
 import { Ticker } from './ticker.ts';
 
 it('ticks once a period however often it is started, rests when it is done, and never ticks after its close', () => {

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { uncaughtDuring } from './test-uncaught.ts';
+import { uncaughtDuring } from '../../test/support/uncaught-errors.ts';
 import { atTurnEnd } from './turn-end.ts';
 
 it('What work makes, and what its promises lead to, is done at the same end of a turn, in order', async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { TestLog } from '../cluster/test-log.ts';
+import { edit, write } from '../../test/support/memory-database.ts';
+import { TestLog } from '../../test/support/scripted-log.ts';
 import type { AckSettings } from '../database/model.ts';
-import { edit, write } from '../database/test-database.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const unknown = { code: 'write_outcome_unknown', writeOutcome: 'unknown' };

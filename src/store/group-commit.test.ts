@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TestClock } from '../runtime/test-clock.ts';
+import { TestClock } from '../../test/support/test-clock.ts';
 import { GroupCommit } from './group-commit.ts';
 import type { Operation } from './store.ts';
 

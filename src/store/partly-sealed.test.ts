@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { writeFormat1 } from '../../test/support/format-1-directories.ts';
 import { openLevelStore } from './level-store.ts';
 import type { Entry, KeyRange, Store } from './store.ts';
-import { writeFormat1 } from './test-format-1.ts';
 
 const options = { createdBy: '0.2.0' } as const;
 const everything: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };

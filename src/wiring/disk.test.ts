@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { edit } from '../database/test-database.ts';
+import { edit } from '../../test/support/memory-database.ts';
 import { openNode } from '../node.ts';
 
 test('a reader that is still at work when its node has stopped gets an operating error', async () => {

@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from 'vitest';
+import { testDatabases } from '../../test/support/memory-database.ts';
 import {
   closeClusterNodes,
   createDirectory,
   leaderAmong,
   startClusterNode,
-} from '../cluster/test-clusters.ts';
-import { testDatabases } from '../database/test-database.ts';
+} from '../../test/support/single-leader-nodes.ts';
 import { readGroup, writeRecord } from '../log/group/founding.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { diskOf } from '../log/group/node-id.ts';

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { closeReplicaNodes, startReplica } from '../../test/support/leaderless-nodes.ts';
+import { openTestDatabases, write } from '../../test/support/memory-database.ts';
 import { NodeStage, openStage } from '../cluster/wholeness/stage.ts';
 import { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
-import { openTestDatabases, write } from '../database/test-database.ts';
 import { settingsFrom } from '../leaderless/core/presets.ts';
-import { closeReplicaNodes, startReplica } from '../leaderless/test-replicas.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
 import { systemClock } from '../runtime/system-clock.ts';

@@ -19,7 +19,7 @@ import { daysBetween } from '../../examples/calendar/events/schedules.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from '../../examples/calendar/events/series.ts';
 import { stretchesOf } from '../../examples/calendar/events/stretches.ts';
 import { addDays, addMinutes, dayOf, movedTo } from '../../examples/calendar/events/times.ts';
-import { Replica } from '../../src/document/merge/test-replicas.ts';
+import { Replica } from '../support/merging-replicas.ts';
 
 const start = '2026-12-08';
 const count = 6;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { TestClock } from '../../src/runtime/test-clock.ts';
+import { TestClock } from '../support/test-clock.ts';
 import { startTestApp } from './http-app.ts';
 
 const dayMs = 86_400_000;

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { TestClock } from '../../src/runtime/test-clock.ts';
+import { TestClock } from '../support/test-clock.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
 let leaving: FakeNode;

@@ -14,13 +14,13 @@ import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { databaseOf } from '../../src/per-user/ownership.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
-import { TestClock } from '../../src/runtime/test-clock.ts';
 import { strategyNames } from '../../src/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { casesOfRun } from '../cases.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { type IdentityProvider, openIdentityProvider, signingKey } from '../identity-provider.ts';
 import { freePorts } from '../ports.ts';
+import { TestClock } from '../support/test-clock.ts';
 import { ask } from './node-requests.ts';
 
 PouchDB.plugin(memoryAdapter);

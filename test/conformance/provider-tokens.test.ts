@@ -11,8 +11,8 @@ import { readServeOptions } from '../../src/cli/serve-options.ts';
 import { limits, type ProviderOptions } from '../../src/config.ts';
 import { TercetError } from '../../src/errors.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
-import { TestClock } from '../../src/runtime/test-clock.ts';
 import { openIdentityProvider, type SigningKey, signed, signingKey } from '../identity-provider.ts';
+import { TestClock } from '../support/test-clock.ts';
 
 const [secondMs, minuteMs, dayMs] = [1_000, 60_000, 86_400_000];
 const start = 1_800_000_000;

@@ -4,9 +4,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { arrival } from '../../src/database/test-database.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
+import { arrival } from '../support/memory-database.ts';
 
 const nodes: TercetNode[] = [];
 let directory = '';

@@ -2,7 +2,6 @@
 
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Databases } from '../../src/database/databases.ts';
-import { write } from '../../src/database/test-database.ts';
 import { failure } from '../../src/errors.ts';
 import { piecesOf } from '../../src/peers/peer-frames.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
@@ -14,6 +13,7 @@ import { openLevelStore } from '../../src/store/level-store.ts';
 import { version } from '../../src/version.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
+import { write } from '../support/memory-database.ts';
 import { call, contentOf, eventually, ok, openWorld, untilInRegions } from './replication-world.ts';
 import { openCluster, switchTo } from './switching-world.ts';
 

@@ -6,20 +6,20 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { SeededRandom } from '../../simulation/random.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../src/cluster/test-log.ts';
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
 import type { AckSettings, Replication } from '../../src/database/model.ts';
-import { arrival, collect, edit } from '../../src/database/test-database.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { settingsFrom } from '../../src/leaderless/core/presets.ts';
 import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
-import { transfer } from '../../src/log/state-transfer/test-state-transfer.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
 import type { Operation } from '../../src/store/store.ts';
+import { arrival, collect, edit } from '../support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../support/scripted-log.ts';
+import { transfer } from '../support/state-transfer.ts';
 
 export const databaseName = 'films';
 const documents = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];

@@ -14,7 +14,7 @@
 import { asTerm } from '../../src/log/group/raft/entry.ts';
 import type { RaftEffect, RaftEvent } from '../../src/log/group/raft/events.ts';
 import type { MembershipChange } from '../../src/log/group/raft/membership.ts';
-import type { Replica, TestGroup } from '../../src/log/group/raft/test-group.ts';
+import type { Replica, TestGroup } from '../support/raft-cores.ts';
 import {
   crash,
   createGroup,
@@ -34,7 +34,7 @@ import {
   settle,
   tick,
   timeOut,
-} from '../../src/log/group/raft/test-group.ts';
+} from '../support/raft-cores.ts';
 import { describeEffect } from './raft-trace.ts';
 
 interface Story {

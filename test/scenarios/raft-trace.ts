@@ -3,7 +3,7 @@
 import type { Entry, LogPosition } from '../../src/log/group/raft/entry.ts';
 import type { LogWrite, RaftEffect, RaftNotice } from '../../src/log/group/raft/events.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
-import type { Replica } from '../../src/log/group/raft/test-group.ts';
+import type { Replica } from '../support/raft-cores.ts';
 
 /** Undefined for what a story does not need. */
 export function describeEffect({ id }: Replica, effect: RaftEffect): string | undefined {

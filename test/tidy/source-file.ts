@@ -34,7 +34,7 @@ export function parseSource({ path, text }: SourceText): SourceFile {
   return {
     path,
     text,
-    isTest: /\.test\.ts$|^test\/|\/test-[^/]*$/.test(path),
+    isTest: /\.test\.ts$|^test\//.test(path),
     nodes,
     comments: parsed.comments,
     imports: collectImports(nodes).map(({ specifier, offset }) => ({ specifier, line: lineOf(offset) })),

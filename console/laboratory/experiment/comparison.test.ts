@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { loadScenario } from '../../../simulation/laboratory/catalog.ts';
-import { seeds, sent } from '../../../simulation/laboratory/test-runs.ts';
+import { seeds, sent } from '../../../test/support/laboratory-runs.ts';
 import { comparisonAt } from './comparison.ts';
 
 it.each(seeds)('follows anti-entropy level by level to the stale document, with seed %i', async (seed) => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { Action } from '../../../simulation/laboratory/setup.ts';
-import { played, sent } from '../../../simulation/laboratory/test-runs.ts';
+import { played, sent } from '../../../test/support/laboratory-runs.ts';
 import { repeatsOf } from './repeats.ts';
 
 it('folds the pre-votes that nobody answers, and keeps the first one on each line', async () => {

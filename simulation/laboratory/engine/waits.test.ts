@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { all, answers, isWide, played, seeds } from '../../../test/support/laboratory-runs.ts';
 import { SeededRandom } from '../../random.ts';
 import { loadScenario } from '../catalog.ts';
 import type { HappeningOf } from '../happening.ts';
 import type { Run, Story } from '../run.ts';
 import type { Action, Request, Setup, TimedAction } from '../setup.ts';
-import { all, answers, isWide, played, seeds } from '../test-runs.ts';
 import { namesOf } from './stage.ts';
 import { waitsOf } from './waits.ts';
 

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { openTestDatabases } from '../../database/test-database.ts';
+import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors.ts';
 import { noPeers } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';

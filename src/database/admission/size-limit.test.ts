@@ -2,11 +2,17 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import {
+  arrival,
+  collect,
+  edit,
+  openTestDatabases,
+  revisionOf,
+} from '../../../test/support/memory-database.ts';
 import { TercetError } from '../../errors.ts';
 import { databaseRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
-import { arrival, collect, edit, openTestDatabases, revisionOf } from '../test-database.ts';
 
 const size = 200_000;
 const hourMs = 3_600_000;

@@ -1,8 +1,5 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { createMemoryStore } from '../../store/memory-store.ts';
-import type { Database } from '../database.ts';
-import type { Author, DocumentEdit, EditOutcome } from '../model.ts';
 import {
   arrival,
   bodyValue,
@@ -11,7 +8,10 @@ import {
   openTestDatabases,
   revisionOf,
   write,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import type { Author, DocumentEdit, EditOutcome } from '../model.ts';
 import type { Judge } from './validation.ts';
 
 const kim: Author = { name: 'kim', roles: ['clerk'], isAdmin: false };

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { arrival, edit, openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import { arrival, edit, openTestDatabases, write } from '../test-database.ts';
 
 const [left, right] = ['aa', 'bb'].map((text) => text.repeat(16)) as [string, string];
 

@@ -1,13 +1,19 @@
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import {
+  arrival,
+  bodyValue,
+  edit,
+  openLeaderlessDatabase,
+  openTestDatabases,
+} from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { textRule } from '../../document/text/text-rule.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { ConflictResolver } from '../settings.ts';
-import { arrival, bodyValue, edit, openLeaderlessDatabase, openTestDatabases } from '../test-database.ts';
 import { ConflictSettler } from './conflict-settler.ts';
 
 async function openNode(name: string, resolver: ConflictResolver): Promise<Database> {

@@ -2,19 +2,19 @@
 
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { deriveRevision, digestOf, generationOf } from '../../document/graph/revision.ts';
-import { stampOfDeviceEdit } from '../../document/stamp.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import type { Database } from '../database.ts';
-import type { ReplicatedRevision } from '../model.ts';
 import {
   arrival as arrivalOf,
   bodyOf,
   edit,
   openLeaderlessDatabase,
   openTestDatabases,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import { deriveRevision, digestOf, generationOf } from '../../document/graph/revision.ts';
+import { stampOfDeviceEdit } from '../../document/stamp.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
 
 interface ModelEdit {
   /** Its place among the edits, which is also its content. */

@@ -1,4 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
+import { arrival, bodyValue, edit, judgeAtOnce } from '../../../test/support/memory-database.ts';
 import { limits } from '../../config.ts';
 import { withState } from '../../document/text/live-text.ts';
 import { digest128 } from '../../runtime/digest.ts';
@@ -8,7 +9,6 @@ import { Thread, ThreadEnded } from '../../runtime/thread.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { Databases } from '../databases.ts';
-import { arrival, bodyValue, edit, judgeAtOnce } from '../test-database.ts';
 import { runJob, withoutWaiting } from './merge-queue.ts';
 
 afterEach(() => vi.restoreAllMocks());

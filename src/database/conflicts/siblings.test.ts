@@ -1,13 +1,5 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/graph/revision.ts';
-import { mergeLeaves } from '../../document/merge/merge-leaves.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { createMemoryStore } from '../../store/memory-store.ts';
-import type { Database } from '../database.ts';
-import type { ReplicatedRevision } from '../model.ts';
 import {
   arrival,
   bodyValue,
@@ -17,7 +9,15 @@ import {
   openLeaderlessDatabase,
   openTestDatabases,
   write,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { mergeLeaves } from '../../document/merge/merge-leaves.ts';
+import type { Stamp } from '../../document/stamp.ts';
+import { readHistory } from '../../document/synced-document.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
 import { applyTogether } from '../writing/apply.ts';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [

@@ -1,8 +1,15 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import {
+  arrival,
+  collect,
+  collectChanges,
+  edit,
+  openTestDatabase,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ChangesQuery } from '../model.ts';
-import { arrival, collect, collectChanges, edit, openTestDatabase, write } from '../test-database.ts';
 import { CommitSignal } from './changes.ts';
 
 async function filled(count: number): Promise<Database> {

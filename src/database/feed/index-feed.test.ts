@@ -1,8 +1,13 @@
 import { expect, it } from 'vitest';
+import {
+  openLeaderlessDatabase,
+  openTestDatabase,
+  openTestDatabases,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import { openLeaderlessDatabase, openTestDatabase, openTestDatabases, write } from '../test-database.ts';
 import type { IndexFeed } from './index-feed.ts';
 
 /** A store that runs a function between a scan and the reading of its first chunk. */

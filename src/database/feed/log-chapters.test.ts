@@ -1,10 +1,15 @@
 import { expect, it } from 'vitest';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../cluster/test-log.ts';
+import { collectChanges, write } from '../../../test/support/memory-database.ts';
+import {
+  applyInBatches,
+  openReplica,
+  TestLog,
+  type TestReplica,
+} from '../../../test/support/scripted-log.ts';
+import { transfer } from '../../../test/support/state-transfer.ts';
 import { decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
-import { transfer } from '../../log/state-transfer/test-state-transfer.ts';
 import type { AckSettings } from '../model.ts';
-import { collectChanges, write } from '../test-database.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { arrival, openLeaderlessDatabase, write } from '../../../test/support/memory-database.ts';
 import { bucketOf, idDigestOf } from '../../leaderless/core/hash-buckets.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Operation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import { arrival, openLeaderlessDatabase, write } from '../test-database.ts';
 import { decodePlacedIds, encodePlacedIds, waitingMax } from './bucket-ids.ts';
 
 const digest = 'a'.repeat(32);

@@ -1,11 +1,6 @@
 /** How a leaderless database treats revisions of documents that it has forgotten. */
 
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/graph/revision.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { createMemoryStore } from '../../store/memory-store.ts';
-import type { Database } from '../database.ts';
-import type { ReplicatedRevision } from '../model.ts';
 import {
   arrival,
   bodyValue,
@@ -14,7 +9,12 @@ import {
   openLeaderlessDatabase,
   revisionOf,
   write,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
 import type { LeaderlessPart } from './leaderless.ts';
 
 const a = 'a'.repeat(32);

@@ -1,12 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import {
+  arrival,
+  edit,
+  openLeaderlessDatabase,
+  openTestDatabase,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors.ts';
 import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
 import { bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import { arrival, edit, openLeaderlessDatabase, openTestDatabase, write } from '../test-database.ts';
 import type { HashTree } from './hash-tree.ts';
 
 const ids = ['a', 'b', 'c', 'ü'];

@@ -1,9 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import type { Revision } from '../../document/graph/revision.ts';
-import { compareStamps, type Stamp } from '../../document/stamp.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { createMemoryStore } from '../../store/memory-store.ts';
-import type { Database } from '../database.ts';
 import {
   arrival,
   bodyValue,
@@ -11,7 +6,12 @@ import {
   openLeaderlessDatabase,
   openTestDatabases,
   write,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { compareStamps, type Stamp } from '../../document/stamp.ts';
+import { systemClock } from '../../runtime/system-clock.ts';
+import { createMemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);

@@ -1,14 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
+import { anyWrites, liveNode, makeWrite } from '../../../test/support/live-copy-nodes.ts';
+import {
+  arrival,
+  collect,
+  collectChanges,
+  leaderlessReplication,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
-import { anyWrites, liveNode, makeWrite } from '../../log/state-transfer/test-live.ts';
 import { loggedRevision } from '../../log/writes/logged-revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { Database } from '../database.ts';
 import type { Databases } from '../databases.ts';
 import type { Replication } from '../model.ts';
-import { arrival, collect, collectChanges, leaderlessReplication, write } from '../test-database.ts';
 import { applyReplicated } from '../writing/apply.ts';
 
 const multiLeader: Replication = { strategy: 'multi-leader', reference: 2, identity: 'ba5' };

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { arrival, bodyValue, edit, openLeaderlessDatabase } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
-import { arrival, bodyValue, edit, openLeaderlessDatabase } from '../test-database.ts';
 import { applyEdit, applyTogether } from '../writing/apply.ts';
 import { type WholeRevision, wholeRevisionsInTurn } from './whole-documents.ts';
 

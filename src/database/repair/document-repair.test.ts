@@ -1,8 +1,8 @@
 /** The cases in which a damaged document is replaced, waits, is forgotten or is given up. */
 
 import { expect, test } from 'vitest';
+import { arrival } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { arrival } from '../test-database.ts';
 import { endOf } from './document-repair.ts';
 import type { Copies, Damaged } from './mending.ts';
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import { collectChanges, openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Operation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import { collectChanges, openTestDatabases, write } from '../test-database.ts';
 
 /** The database as it is after the disk has lost all later writes. */
 async function copyOf(store: MemoryStore): Promise<MemoryStore> {

@@ -1,12 +1,6 @@
 /** Whichever value the disk loses, the database ends as if it had not, after other replicas gave what only they have. */
 
 import { describe, expect, test } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
-import { DatabaseKeys, databaseNumberOf, keyKinds, keyName, kindOf } from '../../store/keys.ts';
-import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import type { Database } from '../database.ts';
-import type { ReplicatedRevision } from '../model.ts';
-import { wholeDocument } from '../reading/whole-documents.ts';
 import {
   arrival,
   bodyValue,
@@ -16,7 +10,13 @@ import {
   openLeaderlessDatabase,
   openTestDatabases,
   write,
-} from '../test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import { DatabaseKeys, databaseNumberOf, keyKinds, keyName, kindOf } from '../../store/keys.ts';
+import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
+import type { Database } from '../database.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import { wholeDocument } from '../reading/whole-documents.ts';
 
 const strategies = ['multi-leader', 'leaderless'] as const;
 const everything = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };

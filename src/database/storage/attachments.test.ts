@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { bodyOf, edit, openTestDatabase, revisionOf } from '../../../test/support/memory-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { AttachmentEdit, BlobReference } from '../model.ts';
-import { bodyOf, edit, openTestDatabase, revisionOf } from '../test-database.ts';
 
 async function* streamOf(...parts: readonly Uint8Array[]): AsyncIterable<Uint8Array> {
   yield* parts;

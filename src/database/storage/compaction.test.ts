@@ -1,6 +1,12 @@
 /** What a compaction forgets, when it is due, and the figures that show what it would free. */
 
 import { describe, expect, it } from 'vitest';
+import {
+  bodyValue,
+  openTestDatabase,
+  openTestDatabases,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -8,7 +14,6 @@ import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import { openDatabases } from '../databases.ts';
-import { bodyValue, openTestDatabase, openTestDatabases, write } from '../test-database.ts';
 
 async function compacted(database: Database): Promise<void> {
   await expect.poll(async () => (await database.info()).compactRunning).toBe(false);

@@ -1,9 +1,15 @@
 import { describe, expect, it } from 'vitest';
+import {
+  arrival,
+  collect,
+  openLeaderlessDatabase,
+  openTestDatabase,
+  write,
+} from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { keyKinds, kindOf } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import { arrival, collect, openLeaderlessDatabase, openTestDatabase, write } from '../test-database.ts';
 
 const marked = (...digests: string[]) => ({
   ...arrival('tea', digests.length, digests),

@@ -1,4 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import {
+  arrival,
+  bodyValue,
+  openLeaderlessDatabase,
+  openTestDatabases,
+  write,
+} from '../../../test/support/memory-database.ts';
 import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import { readHistory } from '../../document/synced-document.ts';
@@ -8,7 +15,6 @@ import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { wholeRevision } from '../reading/whole-documents.ts';
 import type { ConflictResolver } from '../settings.ts';
-import { arrival, bodyValue, openLeaderlessDatabase, openTestDatabases, write } from '../test-database.ts';
 
 const limit = 50;
 

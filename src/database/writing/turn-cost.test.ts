@@ -1,9 +1,15 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
+import {
+  arrival,
+  edit,
+  openLeaderlessDatabase,
+  openTestDatabase,
+  revisionOf,
+} from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
 import { limits } from '../../config.ts';
 import type { Database } from '../database.ts';
 import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
-import { arrival, edit, openLeaderlessDatabase, openTestDatabase, revisionOf } from '../test-database.ts';
 import { Turn } from './turn.ts';
 
 const user: Author = { name: 'ulla', roles: [], isAdmin: false };

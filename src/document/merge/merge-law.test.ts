@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { Replica } from '../../../test/support/merging-replicas.ts';
 import { generationOf, type Revision } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
-import { Replica } from './test-replicas.ts';
 
 const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
 /** Shrinking a story takes a quarter of an hour, in which the run seems to hang. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { Replica } from '../../../test/support/merging-replicas.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { Replica } from './test-replicas.ts';
 
 function pair(first: JsonObject, options?: { keepsMarks: boolean }): [Replica, Replica] {
   const one = new Replica(options);

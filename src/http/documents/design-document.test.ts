@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { noFunctions } from '../../../test/support/no-functions.ts';
 import { parseDocument } from '../../document/document.ts';
 import type { Services } from '../../services/services.ts';
-import { noFunctions } from '../../services/test-functions.ts';
 import { requireDesign } from './design-document.ts';
 
 async function write(body: object, id = '_design/d'): Promise<void> {

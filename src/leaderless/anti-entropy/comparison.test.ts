@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { closeReplicaNodes, startReplicas } from '../test-replicas.ts';
+import { closeReplicaNodes, startReplicas } from '../../../test/support/leaderless-nodes.ts';
 import { answerComparison } from './comparison.ts';
 
 afterEach(closeReplicaNodes);

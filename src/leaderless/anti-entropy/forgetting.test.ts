@@ -1,8 +1,13 @@
 import { afterEach, expect, it } from 'vitest';
-import { bodyOf, edit, revisionOf, write } from '../../database/test-database.ts';
+import {
+  closeReplicaNodes,
+  type ReplicaNode,
+  startReplica,
+  startReplicas,
+} from '../../../test/support/leaderless-nodes.ts';
+import { bodyOf, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { closeReplicaNodes, type ReplicaNode, startReplica, startReplicas } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

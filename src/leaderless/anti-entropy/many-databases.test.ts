@@ -1,12 +1,12 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { edit, revisionOf } from '../../database/test-database.ts';
+import { closeReplicaNodes, type ReplicaNode, startReplica } from '../../../test/support/leaderless-nodes.ts';
+import { edit, revisionOf } from '../../../test/support/memory-database.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { settingsFrom } from '../core/presets.ts';
-import { closeReplicaNodes, type ReplicaNode, startReplica } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

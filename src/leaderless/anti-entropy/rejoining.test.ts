@@ -1,8 +1,13 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { bodyValue, edit } from '../../database/test-database.ts';
-import { until } from '../../peers/test-peers.ts';
+import {
+  closeReplicaNodes,
+  type ReplicaNode,
+  startReplica,
+  startReplicas,
+} from '../../../test/support/leaderless-nodes.ts';
+import { bodyValue, edit } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { closeReplicaNodes, type ReplicaNode, startReplica, startReplicas } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { held } from '../../../test/support/short-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { emptyGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { addPath, pathOf } from '../../document/graph/revision-path.ts';
@@ -20,7 +21,6 @@ import {
 import type { BucketEntry, NamedRevisions } from './bucket-entries.ts';
 import { BucketSums } from './bucket-sums.ts';
 import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from './hash-buckets.ts';
-import { held } from './test-revisions.ts';
 
 /** A replica reduced to its revision graphs and their sums. */
 class Replica {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { digestOfHeld, full, held } from '../../../test/support/short-revisions.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { HeldRevision } from './held-revisions.ts';
 import {
@@ -14,7 +15,6 @@ import {
   startRead,
 } from './read-coordinator.ts';
 import { withoutPause } from './steps.ts';
-import { digestOfHeld, full, held } from './test-revisions.ts';
 
 type State = ReadState<HeldRevision>;
 const addReadReply = (state: State, reply: ReadReply<HeldRevision>) =>

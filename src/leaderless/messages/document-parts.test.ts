@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { closeReplicaNodes, startReplica } from '../../../test/support/leaderless-nodes.ts';
+import { arrival } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import type { Database } from '../../database/database.ts';
-import { arrival } from '../../database/test-database.ts';
 import type { QuorumReceipt } from '../../database/writing/writes.ts';
-import { until } from '../../peers/test-peers.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { settingsFrom } from '../core/presets.ts';
-import { closeReplicaNodes, startReplica } from '../test-replicas.ts';
 import { gatherParts } from './document-parts.ts';
 
 afterEach(closeReplicaNodes);

@@ -1,12 +1,12 @@
 /** Another node takes the place of a removed owner: what it needs to know first, and which answers no longer count. */
 
 import { afterEach, expect, it } from 'vitest';
+import { closeReplicaNodes, type ReplicaNode, startReplica } from '../../../test/support/leaderless-nodes.ts';
+import { bodyValue, edit } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import type { Replication } from '../../database/model.ts';
-import { bodyValue, edit } from '../../database/test-database.ts';
 import type { QuorumReceipt } from '../../database/writing/writes.ts';
-import { until } from '../../peers/test-peers.ts';
 import { settingsFrom } from '../core/presets.ts';
-import { closeReplicaNodes, type ReplicaNode, startReplica } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

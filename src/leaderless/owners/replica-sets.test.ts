@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import type { Replication } from '../../database/model.ts';
-import { openTestDatabases } from '../../database/test-database.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { placementOf } from '../core/placement.ts';

@@ -1,8 +1,8 @@
 /** Reads that repair before they answer, while the replica that reads takes a write that no other has yet. */
 
 import { expect, it } from 'vitest';
+import { openLeaderlessDatabase, write } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
-import { openLeaderlessDatabase, write } from '../../database/test-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';

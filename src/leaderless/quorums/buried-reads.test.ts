@@ -1,11 +1,15 @@
 /** Reads where one replica has forgotten a deletion and others have not, or never heard of it. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { bodyOf, edit, revisionOf } from '../../database/test-database.ts';
+import {
+  closeReplicaNodes,
+  type ReplicaNode,
+  startReplicas,
+} from '../../../test/support/leaderless-nodes.ts';
+import { bodyOf, edit, revisionOf } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { until } from '../../peers/test-peers.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { closeReplicaNodes, type ReplicaNode, startReplicas } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

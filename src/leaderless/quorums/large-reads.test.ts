@@ -2,9 +2,9 @@
 
 import { performance } from 'node:perf_hooks';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { arrival, openLeaderlessDatabase } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { arrival, openLeaderlessDatabase } from '../../database/test-database.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';

@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { bodyValue, edit, revisionOf, write } from '../../database/test-database.ts';
+import { closeReplicaNodes, startReplica, startReplicas } from '../../../test/support/leaderless-nodes.ts';
+import { bodyValue, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import type { QuorumReceipt } from '../../database/writing/writes.ts';
-import { until } from '../../peers/test-peers.ts';
 import { settingsFrom } from '../core/presets.ts';
-import { closeReplicaNodes, startReplica, startReplicas } from '../test-replicas.ts';
 
 afterEach(closeReplicaNodes);
 

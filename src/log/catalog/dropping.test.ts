@@ -2,12 +2,12 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
-import { bodyValue, write } from '../../database/test-database.ts';
+import { bodyValue, write } from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
+import { transfer } from '../../../test/support/state-transfer.ts';
 import { failure } from '../../errors.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { CommittedEntry } from '../group/group.ts';
-import { transfer } from '../state-transfer/test-state-transfer.ts';
 import { type Command, encodeCommand } from './commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;

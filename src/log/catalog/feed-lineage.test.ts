@@ -1,9 +1,14 @@
 import { expect, it } from 'vitest';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../cluster/test-log.ts';
+import { collectChanges, write } from '../../../test/support/memory-database.ts';
+import {
+  applyInBatches,
+  openReplica,
+  TestLog,
+  type TestReplica,
+} from '../../../test/support/scripted-log.ts';
+import { transfer } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { collectChanges, write } from '../../database/test-database.ts';
 import { asIndex, asTerm, type LogPosition } from '../group/raft/entry.ts';
-import { transfer } from '../state-transfer/test-state-transfer.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const lineage = asTerm(1_766_000_000_000);

@@ -9,20 +9,20 @@
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TestReplica } from '../../cluster/test-log.ts';
-import type { ReplicationChoice } from '../../database/model.ts';
 import {
   collectChanges,
   leaderlessReplication,
   openTestDatabases,
   write,
-} from '../../database/test-database.ts';
+} from '../../../test/support/memory-database.ts';
+import type { TestReplica } from '../../../test/support/scripted-log.ts';
+import { transfer } from '../../../test/support/state-transfer.ts';
+import type { ReplicationChoice } from '../../database/model.ts';
 import { DatabaseKeys, databaseRange, suffixOf } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { isLogged } from '../../strategies.ts';
 import type { CommittedEntry } from '../group/group.ts';
 import { asIndex, asTerm } from '../group/raft/entry.ts';
-import { transfer } from '../state-transfer/test-state-transfer.ts';
 import { Catalog } from './catalog.ts';
 import { type Command, encodeCommand, type SwitchEntry } from './commands.ts';
 import { noteReached } from './reached-copies.ts';

@@ -1,8 +1,12 @@
 /** A replica stops at an entry that it cannot apply. It keeps content that an entry on its way may name. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
-import { openReplica } from '../../cluster/test-log.ts';
+import { openReplica } from '../../../test/support/scripted-log.ts';
+import {
+  closeClusterNodes,
+  leaderAmong,
+  startClusterNode,
+} from '../../../test/support/single-leader-nodes.ts';
 import { openDatabase } from '../../database/database.ts';
 import { RecordHolds } from '../../database/storage/record-holds.ts';
 import { digest128 } from '../../runtime/digest.ts';

@@ -1,14 +1,14 @@
 /** A client asks one node for a compaction. It runs on all replicas, after everything that was written before. */
 
 import { afterEach, expect, test } from 'vitest';
+import { arrival, bodyValue, write } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import {
   closeClusterNodes,
   createDirectory,
   leaderAmong,
   startClusterNode,
-} from '../../cluster/test-clusters.ts';
-import { arrival, bodyValue, write } from '../../database/test-database.ts';
-import { until } from '../../peers/test-peers.ts';
+} from '../../../test/support/single-leader-nodes.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 5_000 } as const;
 const names = ['n1', 'n2', 'n3'];

@@ -1,13 +1,4 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { TercetError } from '../../errors.ts';
-import { GarbageError, joined } from '../../peers/peer-frames.ts';
-import { until } from '../../peers/test-peers.ts';
-import type { NodeId } from '../../replication/strategy.ts';
-import { encodeLetter } from './codec.ts';
-import type { ProposalResult } from './group.ts';
-import { nodeIdOf } from './node-id.ts';
-import { asTerm } from './raft/entry.ts';
-import type { StateMachine } from './state-machine.ts';
 import {
   byLeader,
   closeMembers,
@@ -19,7 +10,16 @@ import {
   type TestMember,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
+import { TercetError } from '../../errors.ts';
+import { GarbageError, joined } from '../../peers/peer-frames.ts';
+import type { NodeId } from '../../replication/strategy.ts';
+import { encodeLetter } from './codec.ts';
+import type { ProposalResult } from './group.ts';
+import { nodeIdOf } from './node-id.ts';
+import { asTerm } from './raft/entry.ts';
+import type { StateMachine } from './state-machine.ts';
 
 afterEach(closeMembers);
 

@@ -1,6 +1,4 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { promoteHere } from '../../cluster/promotion.ts';
-import { until } from '../../peers/test-peers.ts';
 import {
   closeMembers,
   createDisk,
@@ -11,7 +9,9 @@ import {
   type TestMember,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
+import { promoteHere } from '../../cluster/promotion.ts';
 
 afterEach(async () => {
   vi.restoreAllMocks();

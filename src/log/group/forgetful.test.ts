@@ -1,5 +1,4 @@
 import { afterEach, expect, it } from 'vitest';
-import { until } from '../../peers/test-peers.ts';
 import {
   closeMembers,
   followersOf,
@@ -9,7 +8,8 @@ import {
   type TestMember,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 
 afterEach(closeMembers);
 

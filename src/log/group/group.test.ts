@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until } from '../../peers/test-peers.ts';
 import {
   closeMembers,
   followersOf,
@@ -8,7 +7,8 @@ import {
   startMembers,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 
 afterEach(closeMembers);
 

@@ -1,10 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Joining } from './calls.ts';
-import { type Arrivals, type JoiningStep, nextJoiningStep } from './joining.ts';
-import { nameOf } from './node-id.ts';
-import { asTerm } from './raft/entry.ts';
-import { membershipOf } from './raft/log-changes.ts';
-import { electors } from './raft/membership.ts';
 import {
   crash,
   give,
@@ -18,7 +12,13 @@ import {
   settle,
   type TestGroup,
   tick,
-} from './raft/test-group.ts';
+} from '../../../test/support/raft-cores.ts';
+import type { Joining } from './calls.ts';
+import { type Arrivals, type JoiningStep, nextJoiningStep } from './joining.ts';
+import { nameOf } from './node-id.ts';
+import { asTerm } from './raft/entry.ts';
+import { membershipOf } from './raft/log-changes.ts';
+import { electors } from './raft/membership.ts';
 
 const disk = (name: string, number = 1) => nodeId(`${name}#${String(number).padStart(8, '0')}`);
 const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];

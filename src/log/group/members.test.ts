@@ -1,7 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until } from '../../peers/test-peers.ts';
-import { readGroup } from './founding.ts';
-import { clusterGroup } from './kinds.ts';
 import {
   byLeader,
   byMajority,
@@ -15,7 +12,10 @@ import {
   type TestMember,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
+import { readGroup } from './founding.ts';
+import { clusterGroup } from './kinds.ts';
 
 afterEach(closeMembers);
 

@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto';
 import { afterEach, expect, test } from 'vitest';
+import { byMajority, quick } from '../../../test/support/group-members.ts';
+import { closeTestNodes, link, startNode, type TestNode, until } from '../../../test/support/peer-nodes.ts';
 import { Inbox } from '../../peers/inbox.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from '../../peers/test-peers.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import { type Group, openGroup } from './group.ts';
 import { clusterGroup } from './kinds.ts';
 import { NodeGroups } from './node-groups.ts';
-import { byMajority, quick } from './test-groups.ts';
 
 /** A node with one store and one transport for all its groups. */
 interface Host {

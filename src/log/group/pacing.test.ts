@@ -1,9 +1,9 @@
 /** The steps that a group spares: ticks at rest, news of commits, small batches of applied entries. */
 
 import { describe, expect, it, vi } from 'vitest';
+import { TestClock } from '../../../test/support/test-clock.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { TestClock } from '../../runtime/test-clock.ts';
 import { ApplyPace } from './apply-pace.ts';
 import { CommitNews } from './commit-news.ts';
 import { Driver } from './driver.ts';

@@ -1,5 +1,16 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { until } from '../../peers/test-peers.ts';
+import {
+  closeMembers,
+  followersOf,
+  leaderOf,
+  quick,
+  startMember,
+  startMembers,
+  type TestMember,
+  untilApplied,
+  write,
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { asIndex, asTerm } from './raft/entry.ts';
 import type { PlacedMembership } from './raft/membership.ts';
@@ -11,17 +22,6 @@ import {
   removedText,
   type ToldMembership,
 } from './removal.ts';
-import {
-  closeMembers,
-  followersOf,
-  leaderOf,
-  quick,
-  startMember,
-  startMembers,
-  type TestMember,
-  untilApplied,
-  write,
-} from './test-groups.ts';
 
 const [n1, n2, n3] = ['n1#00000001', 'n2#00000002', 'n3#00000003'] as [NodeId, NodeId, NodeId];
 const founders = [n1, n2, n3];

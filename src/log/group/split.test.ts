@@ -1,9 +1,16 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { until } from '../../peers/test-peers.ts';
+import {
+  closeMembers,
+  createDisk,
+  leaderOf,
+  restart,
+  startMember,
+  type TestMember,
+} from '../../../test/support/group-members.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import { nodeIdOf } from './node-id.ts';
 import type { CommittedMembership } from './removal.ts';
 import { SplitWatch } from './split.ts';
-import { closeMembers, createDisk, leaderOf, restart, startMember, type TestMember } from './test-groups.ts';
 
 afterEach(closeMembers);
 

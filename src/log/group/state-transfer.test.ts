@@ -1,4 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { write } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
 import {
   type ClusterNode,
   type ClusterNodeOptions,
@@ -7,11 +9,9 @@ import {
   leaderAmong,
   refusingCatalog,
   startClusterNode,
-} from '../../cluster/test-clusters.ts';
+} from '../../../test/support/single-leader-nodes.ts';
+import { recordsOf } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { write } from '../../database/test-database.ts';
-import { until } from '../../peers/test-peers.ts';
-import { recordsOf } from '../state-transfer/test-state-transfer.ts';
 
 const ack: AckSettings = {
   policy: 'semi-sync',

@@ -1,8 +1,6 @@
 /** A witness in a real group: it votes, and confirms the order of writes without holding any of them. */
 
 import { afterEach, expect, it } from 'vitest';
-import { until, untilUp } from '../../peers/test-peers.ts';
-import { raftDefaults } from './raft/state.ts';
 import {
   closeMembers,
   createDisk,
@@ -14,7 +12,9 @@ import {
   type TestMember,
   untilApplied,
   write,
-} from './test-groups.ts';
+} from '../../../test/support/group-members.ts';
+import { until, untilUp } from '../../../test/support/peer-nodes.ts';
+import { raftDefaults } from './raft/state.ts';
 
 afterEach(closeMembers);
 

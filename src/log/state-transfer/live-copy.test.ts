@@ -1,13 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { openTestDatabases, write } from '../../database/test-database.ts';
+import {
+  anyFates,
+  anyWrites,
+  type LiveNode,
+  liveNode,
+  makeWrite,
+  readerOf,
+} from '../../../test/support/live-copy-nodes.ts';
+import { openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors.ts';
 import { databaseNumberOf, databaseRange, keyName, suffixOf } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Store } from '../../store/store.ts';
 import { reachedCopy } from '../catalog/reached-copies.ts';
 import { LiveCopy } from './live-copy.ts';
-import { anyFates, anyWrites, type LiveNode, liveNode, makeWrite, readerOf } from './test-live.ts';
 
 type Records = Map<string, string>;
 

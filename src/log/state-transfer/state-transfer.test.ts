@@ -1,13 +1,25 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../cluster/test-log.ts';
+import {
+  arrival,
+  bodyValue,
+  collectChanges,
+  edit,
+  revisionOf,
+  write,
+} from '../../../test/support/memory-database.ts';
+import {
+  applyInBatches,
+  openReplica,
+  TestLog,
+  type TestReplica,
+} from '../../../test/support/scripted-log.ts';
+import { recordsOf, transfer } from '../../../test/support/state-transfer.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
 import { failure } from '../../errors.ts';
 import { databaseRange, keyKinds, kindOf } from '../../store/keys.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
-import { recordsOf, transfer } from './test-state-transfer.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 

@@ -1,14 +1,18 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
+import { bodyValue, edit } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
+import {
+  closeClusterNodes,
+  leaderAmong,
+  startClusterNode,
+} from '../../../test/support/single-leader-nodes.ts';
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
-import { bodyValue, edit } from '../../database/test-database.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { until } from '../../peers/test-peers.ts';
 import {
   decodeAnswers,
   decodeEdits,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { TestLog } from '../../cluster/test-log.ts';
+import { bodyValue, edit, write } from '../../../test/support/memory-database.ts';
+import { TestLog } from '../../../test/support/scripted-log.ts';
 import type { AckSettings, EditOutcome } from '../../database/model.ts';
-import { bodyValue, edit, write } from '../../database/test-database.ts';
 import type { WriteReceipt } from '../../database/writing/writes.ts';
 import { decodeCommand } from '../catalog/commands.ts';
 import { inEntries } from './gathered-edits.ts';

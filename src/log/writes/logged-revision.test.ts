@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { arrival, openTestDatabases } from '../../database/test-database.ts';
+import { arrival, openTestDatabases } from '../../../test/support/memory-database.ts';
 import { applyReplicated } from '../../database/writing/apply.ts';
 import { digestOf, type Revision } from '../../document/graph/revision.ts';
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';

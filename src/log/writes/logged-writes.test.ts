@@ -1,9 +1,16 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
+import {
+  arrival,
+  bodyValue,
+  collectChanges,
+  edit,
+  revisionOf,
+  write,
+} from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
 import type { WriteReceipt } from '../../database/writing/writes.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 

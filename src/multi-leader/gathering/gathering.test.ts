@@ -1,7 +1,5 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Database } from '../../database/database.ts';
-import { arrival, collect, collectChanges, write } from '../../database/test-database.ts';
 import {
   anyFates,
   anyWrites,
@@ -11,7 +9,9 @@ import {
   liveNode,
   makeWrite,
   readerOf,
-} from '../../log/state-transfer/test-live.ts';
+} from '../../../test/support/live-copy-nodes.ts';
+import { arrival, collect, collectChanges, write } from '../../../test/support/memory-database.ts';
+import type { Database } from '../../database/database.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { CopiedDatabases } from '../copied-databases.ts';
 import { StreamSource } from '../stream/source.ts';

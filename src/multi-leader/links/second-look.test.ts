@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { openTestDatabases } from '../../database/test-database.ts';
+import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { CopiedDatabases } from '../copied-databases.ts';
 import type { CopyProgress } from '../core/stream-model.ts';
 import type { ComparisonWatch } from '../stream/stream.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { openTestDatabases } from '../../database/test-database.ts';
+import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { markLacking } from '../../log/catalog/succession.ts';
 import type { GroupStatus } from '../../log/group/group.ts';
 import type { LogContext } from '../../log/replicated-log.ts';

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { openTestDatabases, write } from '../../database/test-database.ts';
+import { openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { ReplicationRequest } from '../replication-request.ts';
 import { MovingIn } from './moving-in.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { applyInBatches, openReplica, type TestReplica } from '../../cluster/test-log.ts';
-import { arrival, bodyValue, write } from '../../database/test-database.ts';
+import { arrival, bodyValue, write } from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, type TestReplica } from '../../../test/support/scripted-log.ts';
 import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
 import { AppliedLog } from '../../log/catalog/applied-log.ts';
 import { encodeCommand } from '../../log/catalog/commands.ts';

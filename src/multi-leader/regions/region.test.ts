@@ -1,8 +1,9 @@
 /** A node that enters and leaves a region while its disk fails, or its process ends, between two steps. */
 
 import { aroundEach, expect, test } from 'vitest';
+import { arrival, bodyValue, openTestDatabases, write } from '../../../test/support/memory-database.ts';
+import { openRegionNode, type RegionNode } from '../../../test/support/region-nodes.ts';
 import { HeldTime } from '../../../test/whole-nodes/machines/held-time.ts';
-import { arrival, bodyValue, openTestDatabases, write } from '../../database/test-database.ts';
 import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
 import { failure } from '../../errors.ts';
 import { logRange } from '../../log/group/driver-log.ts';
@@ -14,7 +15,6 @@ import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts
 import type { RegionStanding } from '../core/regions.ts';
 import { regionOperation } from './region-record.ts';
 import { applyRestTo } from './region-replicas.ts';
-import { openRegionNode, type RegionNode } from './test-region.ts';
 
 const nodes: RegionNode[] = [];
 let time: HeldTime;

@@ -2,9 +2,9 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { arrival, bodyValue, edit, openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import { arrival, bodyValue, edit, openTestDatabases, write } from '../../database/test-database.ts';
 import { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';

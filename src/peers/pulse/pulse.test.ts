@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { TestClock } from '../../runtime/test-clock.ts';
-import { closeTestNodes, link, startNode, untilUp } from '../test-peers.ts';
+import { closeTestNodes, link, startNode, untilUp } from '../../../test/support/peer-nodes.ts';
+import { TestClock } from '../../../test/support/test-clock.ts';
 
 afterEach(closeTestNodes);
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { TestClock } from '../../runtime/test-clock.ts';
+import { TestClock } from '../../../test/support/test-clock.ts';
 import { watchPulse } from './watch.ts';
 
 type Step = readonly ['pulse' | 'silence' | 'own pause', ms: number];

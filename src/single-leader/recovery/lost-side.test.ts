@@ -1,18 +1,23 @@
 /** The losing side of a forced promotion comes back, with databases and documents that only this side has. */
 
 import { afterEach, describe, expect, it } from 'vitest';
+import { bodyValue, write } from '../../../test/support/memory-database.ts';
+import { until } from '../../../test/support/peer-nodes.ts';
+import {
+  applyInBatches,
+  openReplica,
+  TestLog,
+  type TestReplica,
+} from '../../../test/support/scripted-log.ts';
 import {
   type ClusterNode,
   closeClusterNodes,
   leaderAmong,
   startClusterNode,
-} from '../../cluster/test-clusters.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../cluster/test-log.ts';
+} from '../../../test/support/single-leader-nodes.ts';
+import { transfer } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { bodyValue, write } from '../../database/test-database.ts';
 import { asIndex, asTerm, type Epoch } from '../../log/group/raft/entry.ts';
-import { transfer } from '../../log/state-transfer/test-state-transfer.ts';
-import { until } from '../../peers/test-peers.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 
 const ack: AckSettings = {

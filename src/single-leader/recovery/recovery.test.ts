@@ -1,11 +1,15 @@
 /** Writes that only a deposed leader had: which ones come back, and what happens if a client has changed the document since. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../cluster/test-clusters.ts';
-import { applyInBatches, openReplica, TestLog } from '../../cluster/test-log.ts';
+import { bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
+import {
+  closeClusterNodes,
+  leaderAmong,
+  startClusterNode,
+} from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { bodyValue, collectChanges, edit, revisionOf, write } from '../../database/test-database.ts';
 import {
   type Command,
   decodeCommand,

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { nodeId } from '../../../../test/support/raft-cores.ts';
 import type { AckPolicy, Durability, Holding } from './ack-policy.ts';
 import { acknowledgeableThrough, receiptFor } from './ack-policy.ts';
 import type { MemberKind } from './entry.ts';
 import { asIndex, asTerm } from './entry.ts';
-import { nodeId } from './test-group.ts';
 
 function holding(id: string, durableThrough: number, kind: MemberKind = 'voter'): Holding {
   return { id: nodeId(id), kind, isLeader: id === 'n1', durableThrough: asIndex(durableThrough) };

@@ -1,7 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AckRule } from './ack-policy.ts';
-import { asTerm } from './entry.ts';
-import type { TestGroup } from './test-group.ts';
+import type { TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   cut,
   flushDisk,
@@ -13,7 +11,9 @@ import {
   replicaOf,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import type { AckRule } from './ack-policy.ts';
+import { asTerm } from './entry.ts';
 
 const three = ['n1', 'n2', 'n3'];
 

@@ -1,10 +1,6 @@
 /** Which states a replica may build upon: after a forced membership, and after it stopped being a witness. */
 
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm, type Membership, type StatePoint } from './entry.ts';
-import { forcedAt } from './log-changes.ts';
-import type { MembershipChange } from './membership.ts';
-import { mayInstall } from './raft.ts';
 import {
   crash,
   createGroup,
@@ -29,7 +25,11 @@ import {
   type TestGroup,
   tick,
   timeOut,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { asIndex, asTerm, type Membership, type StatePoint } from './entry.ts';
+import { forcedAt } from './log-changes.ts';
+import type { MembershipChange } from './membership.ts';
+import { mayInstall } from './raft.ts';
 
 const forcedTerm = asTerm(1_000_000);
 const patience = 60;

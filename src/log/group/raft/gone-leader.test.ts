@@ -11,7 +11,7 @@ import {
   settle,
   type TestGroup,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
 
 const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
 

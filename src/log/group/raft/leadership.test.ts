@@ -1,9 +1,6 @@
 /** PreVote, CheckQuorum, transfer and appointment. */
 
 import { describe, expect, it } from 'vitest';
-import type { Entry, Membership } from './entry.ts';
-import { asIndex, asTerm } from './entry.ts';
-import type { AppendRequest } from './messages.ts';
 import {
   crash,
   createGroup,
@@ -25,7 +22,10 @@ import {
   settle,
   tick,
   timeOut,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import type { Entry, Membership } from './entry.ts';
+import { asIndex, asTerm } from './entry.ts';
+import type { AppendRequest } from './messages.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const lineage = asTerm(0);

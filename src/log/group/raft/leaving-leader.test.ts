@@ -1,9 +1,7 @@
 /** A leader that removes itself. The others need it until its removal is committed (thesis §4.2.2, Figure 4.6). */
 
 import { describe, expect, it } from 'vitest';
-import type { Entry, Membership } from './entry.ts';
-import { asIndex, asTerm } from './entry.ts';
-import type { TestGroup } from './test-group.ts';
+import type { TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   crash,
   createGroup,
@@ -24,7 +22,9 @@ import {
   restart,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import type { Entry, Membership } from './entry.ts';
+import { asIndex, asTerm } from './entry.ts';
 
 const patience = 120;
 const n1 = nodeId('n1');

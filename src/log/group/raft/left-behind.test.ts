@@ -1,9 +1,6 @@
 /** Members that a forced membership left behind: the leader speaks to them until one of the two sides has given way. */
 
 import { describe, expect, it } from 'vitest';
-import { asTerm, type Membership } from './entry.ts';
-import { isFencedOut, membershipOf } from './log-changes.ts';
-import { changed, forced } from './membership.ts';
 import {
   crash,
   createGroup,
@@ -20,7 +17,10 @@ import {
   restart,
   type TestGroup,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { asTerm, type Membership } from './entry.ts';
+import { isFencedOut, membershipOf } from './log-changes.ts';
+import { changed, forced } from './membership.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const [earlier, later] = [1_000_000, 2_000_000];

@@ -1,11 +1,7 @@
 /** The members of a group (thesis §4), and the fate of those that a forced membership leaves behind. */
 
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from './entry.ts';
-import { membershipOf } from './log-changes.ts';
-import type { MembershipChange } from './membership.ts';
-import { changed } from './membership.ts';
-import type { TestGroup } from './test-group.ts';
+import type { TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   crash,
   createGroup,
@@ -28,7 +24,11 @@ import {
   replicaOf,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { asIndex, asTerm } from './entry.ts';
+import { membershipOf } from './log-changes.ts';
+import type { MembershipChange } from './membership.ts';
+import { changed } from './membership.ts';
 
 const three = ['n1', 'n2', 'n3'];
 

@@ -1,7 +1,6 @@
 /** Messages that must wait until a write is on the disk. */
 
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm } from './entry.ts';
 import {
   crash,
   createGroup,
@@ -18,7 +17,8 @@ import {
   restart,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { asIndex, asTerm } from './entry.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const lineage = asTerm(0);

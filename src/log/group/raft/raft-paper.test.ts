@@ -1,9 +1,6 @@
 /** The rules of the Raft paper, section by section (Ongaro & Ousterhout 2014). */
 
 import { describe, expect, it } from 'vitest';
-import type { Term } from './entry.ts';
-import { asIndex, asTerm } from './entry.ts';
-import type { AppendRequest, VoteRequest } from './messages.ts';
 import {
   createGroup,
   cut,
@@ -21,7 +18,10 @@ import {
   settle,
   tick,
   timeOut,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import type { Term } from './entry.ts';
+import { asIndex, asTerm } from './entry.ts';
+import type { AppendRequest, VoteRequest } from './messages.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const lineage = asTerm(0);

@@ -1,14 +1,7 @@
 /** Runs cores with drops, reorders, duplicates, crashes and cuts, from a seed. The simulator goes further. */
 
 import { describe, expect, it } from 'vitest';
-import { assert } from '../../../errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { Entry, LogIndex, LogPosition } from './entry.ts';
-import { asIndex } from './entry.ts';
-import type { RaftEffect } from './events.ts';
-import { entryAt, lastIndex, termAt } from './log.ts';
-import { membershipOf } from './log-changes.ts';
-import type { Replica, TestGroup } from './test-group.ts';
+import type { Replica, TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   crash,
   createGroup,
@@ -25,7 +18,14 @@ import {
   proposeText,
   restart,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { assert } from '../../../errors.ts';
+import type { NodeId } from '../../../replication/strategy.ts';
+import type { Entry, LogIndex, LogPosition } from './entry.ts';
+import { asIndex } from './entry.ts';
+import type { RaftEffect } from './events.ts';
+import { entryAt, lastIndex, termAt } from './log.ts';
+import { membershipOf } from './log-changes.ts';
 
 /** Facts that were seen once and must hold for ever. */
 interface Witnessed {

@@ -1,8 +1,7 @@
 /** Linearizable reads (thesis §6.4). */
 
 import { describe, expect, it } from 'vitest';
-import { asTerm } from './entry.ts';
-import type { TestGroup } from './test-group.ts';
+import type { TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   createGroup,
   cut,
@@ -17,7 +16,8 @@ import {
   replicaOf,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { asTerm } from './entry.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const lease = { leaseTicks: 8 };

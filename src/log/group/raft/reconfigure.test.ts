@@ -1,7 +1,5 @@
 import { expect, it } from 'vitest';
-import { membershipOf } from './log-changes.ts';
-import type { MembershipChange } from './membership.ts';
-import type { TestGroup } from './test-group.ts';
+import type { TestGroup } from '../../../../test/support/raft-cores.ts';
 import {
   cut,
   give,
@@ -15,7 +13,9 @@ import {
   replicaOf,
   settle,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
+import { membershipOf } from './log-changes.ts';
+import type { MembershipChange } from './membership.ts';
 
 const n4 = nodeId('n4');
 

@@ -14,7 +14,7 @@ import {
   settle,
   type TestGroup,
   tick,
-} from './test-group.ts';
+} from '../../../../test/support/raft-cores.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const diskSilenceTicksMax = 50;

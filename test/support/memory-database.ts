@@ -1,20 +1,26 @@
-/** A database in a memory store for the tests of this folder, and short functions for writing to it. */
+/** A database in a memory store for tests, and short functions for writing to it. */
 
-import { parseDocument } from '../document/document.ts';
-import type { Revision } from '../document/graph/revision.ts';
-import { failure } from '../errors.ts';
-import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import { digest128 } from '../runtime/digest.ts';
-import type { Clock } from '../runtime/ports.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import type { MemoryStore } from '../store/memory-store.ts';
-import { createMemoryStore } from '../store/memory-store.ts';
-import type { Store } from '../store/store.ts';
-import type { Judge } from './admission/validation.ts';
-import type { Database } from './database.ts';
-import { Databases, type RouteWrites } from './databases.ts';
-import type { ChangesBatch, DocumentEdit, EditOutcome, ReplicatedRevision, Replication } from './model.ts';
+import type { Judge } from '../../src/database/admission/validation.ts';
+import type { Database } from '../../src/database/database.ts';
+import { Databases, type RouteWrites } from '../../src/database/databases.ts';
+import type {
+  ChangesBatch,
+  DocumentEdit,
+  EditOutcome,
+  ReplicatedRevision,
+  Replication,
+} from '../../src/database/model.ts';
+import { parseDocument } from '../../src/document/document.ts';
+import type { Revision } from '../../src/document/graph/revision.ts';
+import { failure } from '../../src/errors.ts';
+import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import type { MemoryStore } from '../../src/store/memory-store.ts';
+import { createMemoryStore } from '../../src/store/memory-store.ts';
+import type { Store } from '../../src/store/store.ts';
 
 /** Runs the functions in this thread, which is safe only for the tests' own code: `throw 'no'` is a refusal. */
 export const judgeAtOnce: Judge = async (functions, texts) =>

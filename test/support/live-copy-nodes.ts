@@ -2,26 +2,20 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
-import type { Database } from '../../database/database.ts';
-import type { Databases } from '../../database/databases.ts';
-import type { Replication } from '../../database/model.ts';
-import {
-  arrival,
-  bodyOf,
-  edit,
-  leaderlessReplication,
-  openTestDatabases,
-} from '../../database/test-database.ts';
-import { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { Clock } from '../../runtime/ports.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { systemRandom } from '../../runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { LiveSource } from './live-source.ts';
-import { type StateSourceSettings, stateSourceDefaults } from './source.ts';
+import type { Database } from '../../src/database/database.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import type { Replication } from '../../src/database/model.ts';
+import { LiveSource } from '../../src/log/state-transfer/live-source.ts';
+import { type StateSourceSettings, stateSourceDefaults } from '../../src/log/state-transfer/source.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { messages } from '../../src/peers/messages.ts';
+import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import { PeerRequestError } from '../../src/peers/peer-link.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import { arrival, bodyOf, edit, leaderlessReplication, openTestDatabases } from './memory-database.ts';
 
 export const identity = 'f00';
 

@@ -1,19 +1,19 @@
 /** Members of a group for tests: real HTTP servers and links in one process, each over a disk that outlives it. */
 
 import { randomUUID } from 'node:crypto';
-import { failure } from '../../errors.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from '../../peers/test-peers.ts';
-import type { Log } from '../../runtime/log.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { systemRandom } from '../../runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import type { Entry } from '../../store/store.ts';
-import { type CommittedEntry, type Group, type GroupOptions, openGroup } from './group.ts';
-import type { AckRule } from './raft/ack-policy.ts';
-import { raftDefaults } from './raft/state.ts';
-import type { GroupSettings } from './settings.ts';
-import type { StateMachine } from './state-machine.ts';
+import { failure } from '../../src/errors.ts';
+import { type CommittedEntry, type Group, type GroupOptions, openGroup } from '../../src/log/group/group.ts';
+import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
+import { raftDefaults } from '../../src/log/group/raft/state.ts';
+import type { GroupSettings } from '../../src/log/group/settings.ts';
+import type { StateMachine } from '../../src/log/group/state-machine.ts';
+import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import type { Log } from '../../src/runtime/log.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import type { Entry } from '../../src/store/store.ts';
+import { closeTestNodes, link, startNode, type TestNode, until } from './peer-nodes.ts';
 
 export const quick: GroupSettings = {
   tickMs: 10,

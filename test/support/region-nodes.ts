@@ -3,25 +3,25 @@
  * has a cluster's log of its own, and all of these begin alike.
  */
 
-import { Addresses } from '../../cluster/addresses.ts';
-import type { Databases } from '../../database/databases.ts';
-import { testDatabases } from '../../database/test-database.ts';
-import { Catalog } from '../../log/catalog/catalog.ts';
-import { type Command, encodeCommand } from '../../log/catalog/commands.ts';
-import { openGroup } from '../../log/group/group.ts';
-import { NodeGroups } from '../../log/group/node-groups.ts';
-import { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { piecesOf } from '../../peers/peer-frames.ts';
-import { type LinkState, PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { noPeers } from '../../peers/peer-transport.ts';
-import type { Clock } from '../../runtime/ports.ts';
-import { systemRandom } from '../../runtime/system-random.ts';
-import type { MemoryStore } from '../../store/memory-store.ts';
-import type { RegionStanding } from '../core/regions.ts';
-import { Region } from './region.ts';
+import { Addresses } from '../../src/cluster/addresses.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import { Catalog } from '../../src/log/catalog/catalog.ts';
+import { type Command, encodeCommand } from '../../src/log/catalog/commands.ts';
+import { openGroup } from '../../src/log/group/group.ts';
+import { NodeGroups } from '../../src/log/group/node-groups.ts';
+import type { RegionStanding } from '../../src/multi-leader/core/regions.ts';
+import { Region } from '../../src/multi-leader/regions/region.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { messages } from '../../src/peers/messages.ts';
+import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
+import { piecesOf } from '../../src/peers/peer-frames.ts';
+import { type LinkState, PeerRequestError } from '../../src/peers/peer-link.ts';
+import type { PeerTransport } from '../../src/peers/peer-transport.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import type { MemoryStore } from '../../src/store/memory-store.ts';
+import { testDatabases } from './memory-database.ts';
 
 const creationOf = (name: string): Command => ({
   kind: 'create',

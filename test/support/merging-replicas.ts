@@ -1,17 +1,22 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
-import { digest128 as digest } from '../../runtime/digest.ts';
-import { markUnstored, stem } from '../graph/graph-trimming.ts';
-import { deriveRevision, type Revision } from '../graph/revision.ts';
-import { addRevision, emptyGraph, isLeaf, nodeOf } from '../graph/revision-graph.ts';
-import { addPath, pathOf, pathOfDerived } from '../graph/revision-path.ts';
-import { derivedTombstone, hasDerivedForm, treeLeaves } from '../graph/tree-projection.ts';
-import { canonicalJson } from '../json/canonical-json.ts';
-import type { JsonObject } from '../json/json-values.ts';
-import { Runs } from './edit-marks.ts';
-import { type Content, documentOf, membersOf } from './marks.ts';
-import { mergeLeaves } from './merge-leaves.ts';
-import { type History, marksOfBrought, marksOfOwn, outlinedMarks } from './traced-marks.ts';
+import { markUnstored, stem } from '../../src/document/graph/graph-trimming.ts';
+import { deriveRevision, type Revision } from '../../src/document/graph/revision.ts';
+import { addRevision, emptyGraph, isLeaf, nodeOf } from '../../src/document/graph/revision-graph.ts';
+import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
+import { derivedTombstone, hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
+import { canonicalJson } from '../../src/document/json/canonical-json.ts';
+import type { JsonObject } from '../../src/document/json/json-values.ts';
+import { Runs } from '../../src/document/merge/edit-marks.ts';
+import { type Content, documentOf, membersOf } from '../../src/document/merge/marks.ts';
+import { mergeLeaves } from '../../src/document/merge/merge-leaves.ts';
+import {
+  type History,
+  marksOfBrought,
+  marksOfOwn,
+  outlinedMarks,
+} from '../../src/document/merge/traced-marks.ts';
+import { digest128 as digest } from '../../src/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */
 function contentOf({ _attachments = {}, ...members }: JsonObject): Content {

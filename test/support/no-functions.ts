@@ -1,6 +1,6 @@
 /** For tests whose design documents have no functions. */
 
-import type { DesignFunctions } from './functions.ts';
+import type { DesignFunctions } from '../../src/services/functions.ts';
 
 export const noFunctions: DesignFunctions = {
   mustCompile: () => Promise.resolve(),

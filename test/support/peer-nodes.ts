@@ -9,13 +9,17 @@ import {
   type Server as TcpServer,
 } from 'node:net';
 import { expect, vi } from 'vitest';
-import { peerProofs, provePeer } from '../access/peer-proof.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import type { PeerProver } from './peer-handshake.ts';
-import type { PeerLimits } from './peer-limits.ts';
-import type { LinkState } from './peer-link.ts';
-import { createPeerTransport, type PeerTransport, type PeerTransportOptions } from './peer-transport.ts';
+import { peerProofs, provePeer } from '../../src/access/peer-proof.ts';
+import type { PeerProver } from '../../src/peers/peer-handshake.ts';
+import type { PeerLimits } from '../../src/peers/peer-limits.ts';
+import type { LinkState } from '../../src/peers/peer-link.ts';
+import {
+  createPeerTransport,
+  type PeerTransport,
+  type PeerTransportOptions,
+} from '../../src/peers/peer-transport.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
 
 export const cluster = 'c'.repeat(32);
 

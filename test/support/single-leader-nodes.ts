@@ -2,20 +2,20 @@
 
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
-import type { Databases } from '../database/databases.ts';
-import { testDatabases } from '../database/test-database.ts';
-import { failure } from '../errors.ts';
-import { raftDefaults } from '../log/group/raft/state.ts';
-import type { GroupSettings } from '../log/group/settings.ts';
-import { Inbox } from '../peers/inbox.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from '../peers/test-peers.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import { catalogRange } from '../store/keys.ts';
-import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import { openBareCluster } from '../wiring/bare-cluster.ts';
-import { Addresses } from './addresses.ts';
-import type { Cluster } from './cluster.ts';
+import { Addresses } from '../../src/cluster/addresses.ts';
+import type { Cluster } from '../../src/cluster/cluster.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import { failure } from '../../src/errors.ts';
+import { raftDefaults } from '../../src/log/group/raft/state.ts';
+import type { GroupSettings } from '../../src/log/group/settings.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { catalogRange } from '../../src/store/keys.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import { openBareCluster } from '../../src/wiring/bare-cluster.ts';
+import { testDatabases } from './memory-database.ts';
+import { closeTestNodes, link, startNode, type TestNode, until } from './peer-nodes.ts';
 
 /** Logs so short that a node which is away for a moment needs a state. */
 const shortLogs: Partial<GroupSettings> = {

@@ -1,29 +1,35 @@
 /**
- * A log without elections, for the tests of this folder: each proposal is committed, and a test says where and when it is
+ * A log without elections, for the tests of `src/cluster`: each proposal is committed, and a test says where and when it is
  * applied.
  */
 
 import { randomUUID } from 'node:crypto';
-import type { Databases } from '../database/databases.ts';
-import { openTestDatabases, testDatabases } from '../database/test-database.ts';
-import { failure } from '../errors.ts';
-import { Catalog, type CatalogContext } from '../log/catalog/catalog.ts';
-import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult } from '../log/group/group.ts';
-import type { AckRule } from '../log/group/raft/ack-policy.ts';
-import { asIndex, asTerm } from '../log/group/raft/entry.ts';
-import type { GroupStanding } from '../log/group/status.ts';
-import type { UsedLog } from '../log/replicated-log.ts';
-import { CommandLog } from '../log/writes/command-log.ts';
-import { Inbox } from '../peers/inbox.ts';
-import { noPeers } from '../peers/peer-transport.ts';
-import type { NodeId } from '../replication/strategy.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import { SingleLeader } from '../single-leader/single-leader.ts';
-import type { MemoryStore } from '../store/memory-store.ts';
-import { createMemoryStore } from '../store/memory-store.ts';
-import { Addresses } from './addresses.ts';
-import { Cluster } from './cluster.ts';
+import { Addresses } from '../../src/cluster/addresses.ts';
+import { Cluster } from '../../src/cluster/cluster.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import { failure } from '../../src/errors.ts';
+import { Catalog, type CatalogContext } from '../../src/log/catalog/catalog.ts';
+import type {
+  CommittedEntry,
+  Group,
+  GroupStatus,
+  MemberStatus,
+  ProposalResult,
+} from '../../src/log/group/group.ts';
+import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
+import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
+import type { GroupStanding } from '../../src/log/group/status.ts';
+import type { UsedLog } from '../../src/log/replicated-log.ts';
+import { CommandLog } from '../../src/log/writes/command-log.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
+import type { NodeId } from '../../src/replication/strategy.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { SingleLeader } from '../../src/single-leader/single-leader.ts';
+import type { MemoryStore } from '../../src/store/memory-store.ts';
+import { createMemoryStore } from '../../src/store/memory-store.ts';
+import { openTestDatabases, testDatabases } from './memory-database.ts';
 
 export interface TestReplica {
   readonly store: MemoryStore;

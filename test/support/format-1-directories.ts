@@ -2,9 +2,9 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { levelTuning, openLevel } from './level-open.ts';
-import { makeDirectory } from './make-directory.ts';
-import type { Entry } from './store.ts';
+import { levelTuning, openLevel } from '../../src/store/level-open.ts';
+import { makeDirectory } from '../../src/store/make-directory.ts';
+import type { Entry } from '../../src/store/store.ts';
 
 export async function writeFormat1(directory: string, entries: readonly Entry[]): Promise<void> {
   makeDirectory(directory);

@@ -1,6 +1,6 @@
 /** Hand-written histories for the checkers' tests. Times are seconds. */
 
-import { absent, type ReadRecord, type WriteRecord } from '../history.ts';
+import { absent, type ReadRecord, type WriteRecord } from '../../simulation/history.ts';
 
 interface Times {
   readonly from: number;

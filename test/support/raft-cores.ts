@@ -3,16 +3,29 @@
  * are durable when the test says so. Not a simulator: no clock, no workload, no checkers.
  */
 
-import { assert } from '../../../errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { AckRule } from './ack-policy.ts';
-import type { Entry, LogIndex, LogPosition, Member, MemberKind, StatePoint } from './entry.ts';
-import { asIndex, asTerm } from './entry.ts';
-import type { DurableState, LogWrite, RaftEffect, RaftEvent, RaftNotice } from './events.ts';
-import type { RaftMessage } from './messages.ts';
-import { checkInvariants, createRaft, freshState, statePoint, step } from './raft.ts';
-import type { Raft, RaftOptions } from './state.ts';
-import { raftDefaults } from './state.ts';
+import { assert } from '../../src/errors.ts';
+import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
+import type {
+  Entry,
+  LogIndex,
+  LogPosition,
+  Member,
+  MemberKind,
+  StatePoint,
+} from '../../src/log/group/raft/entry.ts';
+import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
+import type {
+  DurableState,
+  LogWrite,
+  RaftEffect,
+  RaftEvent,
+  RaftNotice,
+} from '../../src/log/group/raft/events.ts';
+import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
+import { checkInvariants, createRaft, freshState, statePoint, step } from '../../src/log/group/raft/raft.ts';
+import type { Raft, RaftOptions } from '../../src/log/group/raft/state.ts';
+import { raftDefaults } from '../../src/log/group/raft/state.ts';
+import type { NodeId } from '../../src/replication/strategy.ts';
 
 /** Ids as a test writes them. */
 export function nodeId(name: string): NodeId {

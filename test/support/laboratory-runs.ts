@@ -1,9 +1,9 @@
 /** Questions that tests ask of a run. */
 
-import { loadScenario } from './catalog.ts';
-import type { Happening, HappeningOf } from './happening.ts';
-import type { Run } from './run.ts';
-import type { Action } from './setup.ts';
+import { loadScenario } from '../../simulation/laboratory/catalog.ts';
+import type { Happening, HappeningOf } from '../../simulation/laboratory/happening.ts';
+import type { Run } from '../../simulation/laboratory/run.ts';
+import type { Action } from '../../simulation/laboratory/setup.ts';
 
 /** `TERCET_LAB_SEEDS=300` searches further. */
 export const seeds = Array.from(

@@ -1,9 +1,9 @@
 /** Short revisions for tests: `held('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
-import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { digestOfLeaves } from './hash-buckets.ts';
-import type { HeldRevision } from './held-revisions.ts';
+import { digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
+import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
+import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
 
 /** The path starts with the newest revision. */
 export function held(...path: readonly string[]): HeldRevision {

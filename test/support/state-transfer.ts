@@ -1,17 +1,21 @@
 /** Transfers a state between two replicas in one process, over memory stores and without a group. */
 
-import type { TestReplica } from '../../cluster/test-log.ts';
-import type { Databases } from '../../database/databases.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { systemClock } from '../../runtime/system-clock.ts';
-import { databaseRange, keyKinds, kindOf, suffixOf } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
-import type { Group, StateNeed } from '../group/group.ts';
-import { asIndex, asTerm, type Epoch, type StatePoint } from '../group/raft/entry.ts';
-import { arrangeCluster } from './arrangement.ts';
-import { decodeRequest, type OpenedState, type StateRequest } from './codec.ts';
-import { StateSource, type StateSourceSettings, stateSourceDefaults } from './source.ts';
-import { StateTarget } from './target.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import type { Group, StateNeed } from '../../src/log/group/group.ts';
+import { asIndex, asTerm, type Epoch, type StatePoint } from '../../src/log/group/raft/entry.ts';
+import { arrangeCluster } from '../../src/log/state-transfer/arrangement.ts';
+import { decodeRequest, type OpenedState, type StateRequest } from '../../src/log/state-transfer/codec.ts';
+import {
+  StateSource,
+  type StateSourceSettings,
+  stateSourceDefaults,
+} from '../../src/log/state-transfer/source.ts';
+import { StateTarget } from '../../src/log/state-transfer/target.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { databaseRange, keyKinds, kindOf, suffixOf } from '../../src/store/keys.ts';
+import type { Store } from '../../src/store/store.ts';
+import type { TestReplica } from './scripted-log.ts';
 
 const silent = { info: () => {}, warn: () => {}, error: () => {} };
 

@@ -1,20 +1,20 @@
 /** Nodes with leaderless databases for tests: real links, memory stores that outlive a node, and no leader. */
 
-import type { Database } from '../database/database.ts';
-import { type Databases, openDatabases } from '../database/databases.ts';
-import { Inbox } from '../peers/inbox.ts';
-import type { PeerLimits } from '../peers/peer-limits.ts';
-import { closeTestNodes, link, startNode, type TestNode, untilUp } from '../peers/test-peers.ts';
-import { digest128 } from '../runtime/digest.ts';
-import type { Clock } from '../runtime/ports.ts';
-import { systemClock } from '../runtime/system-clock.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import { hintLimitsDefault } from './core/hints.ts';
-import type { LeaderlessSettings } from './core/leaderless-settings.ts';
-import { settingsFrom } from './core/presets.ts';
-import { type OpenReplicasOptions, openReplicas } from './open-replicas.ts';
-import { Replicas } from './replicas.ts';
+import type { Database } from '../../src/database/database.ts';
+import { type Databases, openDatabases } from '../../src/database/databases.ts';
+import { hintLimitsDefault } from '../../src/leaderless/core/hints.ts';
+import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import { settingsFrom } from '../../src/leaderless/core/presets.ts';
+import { type OpenReplicasOptions, openReplicas } from '../../src/leaderless/open-replicas.ts';
+import { Replicas } from '../../src/leaderless/replicas.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import type { PeerLimits } from '../../src/peers/peer-limits.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
+import { systemClock } from '../../src/runtime/system-clock.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
+import { closeTestNodes, link, startNode, type TestNode, untilUp } from './peer-nodes.ts';
 
 export interface ReplicaNode {
   readonly name: string;

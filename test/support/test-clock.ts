@@ -1,12 +1,22 @@
-import type { Clock } from './ports.ts';
+import type { Clock } from '../../src/runtime/ports.ts';
 
 /** A clock whose time passes only when a test says so. */
 export class TestClock implements Clock {
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   #nowMs = 0;
+  #wallOffsetMs: number;
 
-  readonly now = () => this.#nowMs;
-  readonly monotonic = this.now;
+  constructor(wallStartMs = 0) {
+    this.#wallOffsetMs = wallStartMs;
+  }
+
+  readonly now = () => this.#wallOffsetMs + this.#nowMs;
+  readonly monotonic = () => this.#nowMs;
+
+  /** Sets the wall clock, as an operator or NTP does; no time passes. */
+  set(byMs: number): void {
+    this.#wallOffsetMs += byMs;
+  }
 
   after(delayMs: number, callback: () => void): () => void {
     const timer = { atMs: this.#nowMs + delayMs, callback };

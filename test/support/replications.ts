@@ -1,13 +1,17 @@
 /** The replications of a node without a cluster, for tests. */
 
-import type { Databases } from '../database/databases.ts';
-import { Inbox } from '../peers/inbox.ts';
-import { noPeers } from '../peers/peer-transport.ts';
-import { digest128 } from '../runtime/digest.ts';
-import { systemRandom } from '../runtime/system-random.ts';
-import type { ClusterStatus } from '../services/services.ts';
-import { noFunctions } from '../services/test-functions.ts';
-import { createReplications, type NodeReplications, type ReplicationsOptions } from './replications.ts';
+import type { Databases } from '../../src/database/databases.ts';
+import {
+  createReplications,
+  type NodeReplications,
+  type ReplicationsOptions,
+} from '../../src/multi-leader/replications.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import type { ClusterStatus } from '../../src/services/services.ts';
+import { noFunctions } from './no-functions.ts';
 
 export function openTestReplications(
   databases: Databases,
