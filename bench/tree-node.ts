@@ -5,7 +5,7 @@
 
 import { join } from 'node:path';
 import { createAccess } from '../src/access/access.ts';
-import { limits } from '../src/config.ts';
+import { limits } from '../src/config/config.ts';
 import type { CreateOptions, Databases } from '../src/database/databases.ts';
 import { openDatabases } from '../src/database/databases.ts';
 import { LeaderlessTurn } from '../src/database/leaderless/leaderless-turn.ts';

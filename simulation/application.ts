@@ -8,7 +8,7 @@
  *   A d name      → value of a document           A b value → came back          A i → index and epoch term
  */
 
-import { assert } from '../src/errors.ts';
+import { assert } from '../src/errors/errors.ts';
 import type { Settled } from '../src/log/group/driver.ts';
 import type { CommitOperations } from '../src/log/group/driver-log.ts';
 import type { Entry } from '../src/log/group/raft/entry.ts';

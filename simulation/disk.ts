@@ -15,7 +15,7 @@
  * whole, and test/conformance/ checks that.
  */
 
-import { failure, type TercetError } from '../src/errors.ts';
+import { failure, type TercetError } from '../src/errors/errors.ts';
 import { wholeValue } from '../src/store/long-values.ts';
 import { SortedEntries } from '../src/store/sorted-entries.ts';
 import type { Entry, KeyRange, Operation } from '../src/store/store.ts';

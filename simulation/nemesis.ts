@@ -5,7 +5,7 @@
  * stay broken, and that majority must make progress. In the third everything is mended, and all nodes must come to agree.
  */
 
-import { assert } from '../src/errors.ts';
+import { assert } from '../src/errors/errors.ts';
 import { asTerm } from '../src/log/group/raft/entry.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Canary } from './canaries.ts';

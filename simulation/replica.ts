@@ -9,7 +9,7 @@
  * It stands for the database layer of production: as small as possible, with the same promises.
  */
 
-import { assert } from '../src/errors.ts';
+import { assert } from '../src/errors/errors.ts';
 import { CommitNews } from '../src/log/group/commit-news.ts';
 import { Driver, type Settled } from '../src/log/group/driver.ts';
 import {

@@ -2,10 +2,10 @@
 /** The `tercet` command: finds the subcommand, and turns its errors into one line and an exit code. */
 
 import { unknown } from './cli/flags.ts';
-import { OptionsError } from './config.ts';
-import { TercetError } from './errors.ts';
+import { OptionsError } from './config/config.ts';
+import { TercetError } from './errors/errors.ts';
+import { version } from './runtime/version.ts';
 import { DataDirectoryError } from './store/data-directory.ts';
-import { version } from './version.ts';
 
 const help = `usage: tercet COMMAND [flags]
 

@@ -22,8 +22,8 @@ import { Filling } from './cluster/wholeness/filling.ts';
 import { guardWrites } from './cluster/wholeness/guarded-writes.ts';
 import { openStage } from './cluster/wholeness/stage.ts';
 import { Pages } from './collaborate/pages.ts';
-import type { OpenOptions } from './config.ts';
-import { type NodeSettings, resolveOptions } from './config.ts';
+import type { OpenOptions } from './config/config.ts';
+import { type NodeSettings, resolveOptions } from './config/config.ts';
 import { DocumentRepair } from './database/repair/document-repair.ts';
 import { NodeFunctions } from './functions/node-functions.ts';
 import { isWildcard, listen } from './http/listening.ts';
@@ -47,13 +47,13 @@ import { WriteGate } from './replication/removal.ts';
 import { Certificates } from './runtime/certificates.ts';
 import { digest128 } from './runtime/digest.ts';
 import { Parts } from './runtime/parts.ts';
+import { checkNodeVersion } from './runtime/version.ts';
 import type { Strategies } from './services/strategy.ts';
 import { NodeSessions } from './sessions/sessions.ts';
 import type { Sharing } from './sharing/sharing.ts';
 import { SingleLeader } from './single-leader/single-leader.ts';
 import { diskRoom } from './store/disk-room.ts';
 import { NodeTraces } from './traces/traces.ts';
-import { checkNodeVersion } from './version.ts';
 import {
   createNodeAccess,
   createProviderTokens,
@@ -79,7 +79,7 @@ export {
   type OpenOptions,
   OptionsError,
   type ProviderOptions,
-} from './config.ts';
+} from './config/config.ts';
 export { DataDirectoryError } from './store/data-directory.ts';
 export type { Database, Databases } from './wiring/embedded.ts';
 

@@ -4,9 +4,9 @@ import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exportable } from './access/key-pair.ts';
 import { choosePorts } from './cli/free-ports.ts';
-import { type NodeOptions, OptionsError, type ProviderOptions } from './config.ts';
+import { type NodeOptions, OptionsError, type ProviderOptions } from './config/config.ts';
+import type { PerUserOptions } from './config/per-user-settings.ts';
 import { openNode, type TercetNode } from './node.ts';
-import type { PerUserOptions } from './per-user-settings.ts';
 
 export interface TestClusterOptions
   extends Pick<

@@ -26,7 +26,7 @@ describe('tidy', () => {
 
   it('reads the whole tree', () => {
     const paths = tree.map((file) => file.path);
-    expect(paths).toContain('src/errors.ts');
+    expect(paths).toContain('src/errors/errors.ts');
     expect(paths).toContain('src/document/graph/revision.ts');
     expect(paths).toContain('test/tidy.test.ts');
   });

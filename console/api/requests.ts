@@ -4,7 +4,7 @@
  */
 
 import { dictionary } from '../../examples/shared/language.ts';
-import { subcodeInWords } from '../../src/error-words.ts';
+import { subcodeInWords } from '../../src/errors/error-messages.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
 import { person, untilSignedIn } from './session.ts';

@@ -1,5 +1,6 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
 
+import type { StrategyName } from '../../src/config/strategies.ts';
 import { joinPlaces, OtherFeeds } from '../../src/database/feed/other-feeds.ts';
 import { bytesOf, textOf } from '../../src/device/core/edits.ts';
 import type { Offer } from '../../src/device/core/offers.ts';
@@ -9,7 +10,6 @@ import { goneDocument, type SyncedDocument, syncedDocument } from '../../src/doc
 import { type Chapter, chapterAt, isWithin, withChapter } from '../../src/replication/chapters.ts';
 import { type Position, resumeFrom } from '../../src/replication/position.ts';
 import type { Trail, Visit, Whereabouts } from '../../src/replication/visits.ts';
-import type { StrategyName } from '../../src/strategies.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import {
   type Content,

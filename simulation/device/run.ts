@@ -4,10 +4,10 @@
  * silent.
  */
 
+import { strategyNames } from '../../src/config/strategies.ts';
 import { isUnsent, sidesIn } from '../../src/device/core/entry.ts';
 import { nodeOf } from '../../src/document/graph/revision-graph.ts';
 import { readHistory, sidesOf } from '../../src/document/synced-document.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { SeededRandom } from '../random.ts';

@@ -3,6 +3,7 @@
  * src/database/conflicts, and leaves every decision to the code of src/document.
  */
 
+import type { StrategyName } from '../../src/config/strategies.ts';
 import { bytesOf, textOf } from '../../src/device/core/edits.ts';
 import type { OfferedRevision } from '../../src/device/core/offers.ts';
 import { markUnstored } from '../../src/document/graph/graph-trimming.ts';
@@ -16,7 +17,6 @@ import type { ResolvableLeaf, Settlement } from '../../src/document/merge/resolv
 import { type History, marksOfOwn, outlinedMarks, traced } from '../../src/document/merge/traced-marks.ts';
 import { type Author, nextStampTime, stampedAuthor, stampOfDeviceEdit } from '../../src/document/stamp.ts';
 import { type SyncedDocument, syncedDocument } from '../../src/document/synced-document.ts';
-import type { StrategyName } from '../../src/strategies.ts';
 import { digest128 as digest } from '../digest.ts';
 import {
   changesSince,

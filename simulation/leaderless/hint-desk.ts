@@ -1,6 +1,6 @@
 /** The hints of a simulated replica: stored on its disk, counted by the core's book, and delivered to their owners. */
 
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { HintBook, hintLimitsDefault, isHintOld } from '../../src/leaderless/core/hints.ts';
 import type { CommitOutcome } from '../disk.ts';
 import type { ToldRevision } from './messages.ts';

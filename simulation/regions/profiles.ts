@@ -1,6 +1,6 @@
 /** The faults that a run with several regions may meet, inside of regions and between them. */
 
-import type { Topology } from '../../src/config.ts';
+import type { Topology } from '../../src/config/config.ts';
 import type { Profile } from '../profiles.ts';
 import type { Resolver } from './settling.ts';
 

@@ -3,7 +3,7 @@
  * them.
  */
 
-import type { Topology } from '../../src/config.ts';
+import type { Topology } from '../../src/config/config.ts';
 import { type RegionInTouch, Sources } from '../../src/multi-leader/core/topology.ts';
 import { noCanary } from '../canaries.ts';
 import { Cluster } from '../cluster.ts';

@@ -1,6 +1,6 @@
 /** The regions of a run with their links, and everything that clients and faults can do to them. */
 
-import type { Topology } from '../../src/config.ts';
+import type { Topology } from '../../src/config/config.ts';
 import { type StreamPace, streamPace } from '../../src/multi-leader/core/stream-model.ts';
 import { Sources } from '../../src/multi-leader/core/topology.ts';
 import { badLink, calmLink, Network } from '../network.ts';

@@ -1,10 +1,10 @@
 /** A node's part in a switch: it gathers or copies, and answers the leader as src/cluster/switching/core/standing.ts demands. */
 
 import type { FeedEnd, Standing, SwitchQuestion } from '../../src/cluster/switching/core/standing.ts';
+import { isLogged } from '../../src/config/strategies.ts';
 import type { FormerFeed, Landmark } from '../../src/replication/former-feeds.ts';
 import type { Position } from '../../src/replication/position.ts';
 import { isHolder } from '../../src/replication/switch-state.ts';
-import { isLogged } from '../../src/strategies.ts';
 import type { Life } from './node.ts';
 import { Replica, type Row } from './replica.ts';
 

@@ -3,11 +3,11 @@
  * strategies are small models with the same promises: writes.ts. copies.ts answers the leader, and leader.ts drives the core.
  */
 
+import { isLogged, isPulled } from '../../src/config/strategies.ts';
 import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
 import type { Position } from '../../src/replication/position.ts';
 import { successionOf } from '../../src/replication/succession.ts';
 import { isHolder } from '../../src/replication/switch-state.ts';
-import { isLogged, isPulled } from '../../src/strategies.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import type { World } from '../world.ts';

@@ -12,8 +12,8 @@
  * - `pause`: while the leader lives, no write waits at a gate for longer than promised.
  */
 
+import { isLogged, isPulled } from '../../src/config/strategies.ts';
 import { isHolder } from '../../src/replication/switch-state.ts';
-import { isLogged, isPulled } from '../../src/strategies.ts';
 import type { Violation } from '../history.ts';
 import type { World } from '../world.ts';
 import type { Catalog, Link } from './ledger.ts';

@@ -5,10 +5,10 @@
  */
 
 import { pauseMsOver } from '../../src/cluster/switching/core/leading.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
 import type { Position } from '../../src/replication/position.ts';
 import { isHolder, type Placement } from '../../src/replication/switch-state.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { noCanary } from '../canaries.ts';
 import { Cluster } from '../cluster.ts';
 import { findFailure } from '../failure.ts';

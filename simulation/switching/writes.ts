@@ -9,10 +9,10 @@
  */
 
 import { pauseMsMax } from '../../src/cluster/switching/core/leading.ts';
+import { isLogged, isPulled } from '../../src/config/strategies.ts';
 import { horizonOf } from '../../src/leaderless/core/tombstones.ts';
 import { nameOf } from '../../src/log/group/node-id.ts';
 import { isHolder } from '../../src/replication/switch-state.ts';
-import { isLogged, isPulled } from '../../src/strategies.ts';
 import type { Catalog, Writing } from './ledger.ts';
 import type { Life } from './node.ts';
 import type { Revision } from './replica.ts';

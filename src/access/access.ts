@@ -8,8 +8,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { randomBytes, timingSafeEqual } from 'node:crypto';
-import { limits } from '../config.ts';
-import { failure } from '../errors.ts';
+import { limits } from '../config/config.ts';
+import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Access, Credentials, Principal } from '../services/services.ts';
 import { type Account, presentPrincipal, principalOf } from './account.ts';

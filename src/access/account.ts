@@ -1,7 +1,7 @@
 /** An admin or a user who can sign in. */
 
 import { createHmac } from 'node:crypto';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Principal } from '../services/services.ts';
 import type { PasswordHash } from './password.ts';
 

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type NodeSettings, OptionsError } from '../config.ts';
+import { type NodeSettings, OptionsError } from '../config/config.ts';
 import { syncDirectory } from '../store/data-directory.ts';
 
 type AdminSettings = Pick<NodeSettings, 'admins' | 'dataDirectory' | 'noAdmin'>;

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { SettingSections } from '../services/services.ts';
 import { openAdmins } from './admins.ts';
 import { hashPassword, verifyPassword } from './password.ts';

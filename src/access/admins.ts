@@ -6,7 +6,7 @@
  * the operator has chosen another password since, and the option counts.
  */
 
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { type Account, sessionTagOf, sessionTagOfHash } from './account.ts';
 import { hashFromText, hashToText, type PasswordHash, passwordBytesMax, verifyPassword } from './password.ts';
 import type { WrittenSettings } from './written-settings.ts';

@@ -11,7 +11,7 @@
  */
 
 import type { SecurityObject } from '../database/model.ts';
-import { failure, type Subcode, type TercetError } from '../errors.ts';
+import { failure, type Subcode, type TercetError } from '../errors/errors.ts';
 import type { Principal } from '../services/services.ts';
 import { type Person, type Right, rights } from '../services/sharing.ts';
 

@@ -10,7 +10,7 @@
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { EditorTokens } from '../services/collaboration.ts';
 import { type Account, principalOf } from './account.ts';

@@ -2,7 +2,7 @@
 
 import { createPublicKey } from 'node:crypto';
 import { createLocalJWKSet } from 'jose/jwks/local';
-import { isLoopback, limits } from '../config.ts';
+import { isLoopback, limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 
 export interface KeySet {

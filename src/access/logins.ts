@@ -8,7 +8,7 @@
  */
 
 import { createHmac, randomBytes } from 'node:crypto';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
 import { type Account, principalOf } from './account.ts';

@@ -11,8 +11,8 @@
 
 import { createHash, pbkdf2, type pbkdf2Sync, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { hashIterationsMax } from '../config.ts';
-import { assert } from '../errors.ts';
+import { hashIterationsMax } from '../config/config.ts';
+import { assert } from '../errors/errors.ts';
 import type { JsonObject } from '../services/services.ts';
 
 interface Derived {

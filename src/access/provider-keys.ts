@@ -7,7 +7,7 @@
  * 4. A failed fetch leaves the last set in use for a day.
  */
 
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';

@@ -1,6 +1,6 @@
 /** Checks the option `providers` before the node opens its data. A slip there would lock everybody out, or let strangers in. */
 
-import { OptionsError, type ProviderOptions, refuseUnknown } from '../config.ts';
+import { OptionsError, type ProviderOptions, refuseUnknown } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { isSafeAddress, type KeySet, type KeySource, keySetOf } from './key-sets.ts';
 

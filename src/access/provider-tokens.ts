@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto';
 import { JOSEError, JWKSMultipleMatchingKeys, JWKSNoMatchingKey } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal, ProviderState } from '../services/services.ts';
 import type { KeySet } from './key-sets.ts';

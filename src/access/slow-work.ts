@@ -15,7 +15,7 @@
  * attacker would tell everybody which names exist.
  */
 
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 
 export interface Asker {
   /**

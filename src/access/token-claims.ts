@@ -6,8 +6,8 @@
 import type { JWSHeaderParameters } from 'jose';
 import { decodeProtectedHeader } from 'jose/decode/protected_header';
 import { decodeJwt } from 'jose/jwt/decode';
-import { limits } from '../config.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { limits } from '../config/config.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { JsonObject, Principal } from '../services/services.ts';
 import type { Claim, Provider } from './provider-options.ts';
 import { metricsRole } from './user-documents.ts';

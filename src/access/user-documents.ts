@@ -12,7 +12,7 @@
  */
 
 import type { SecurityObject } from '../database/model.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { DocumentHooks, JsonObject, Principal, SettingSections } from '../services/services.ts';
 import { isPublic } from './database-security.ts';
 import { hashMembers, hashToMembers, type PasswordHash, parseHash, passwordBytesMax } from './password.ts';

@@ -8,7 +8,7 @@
 
 import type { Database } from '../database/database.ts';
 import { keptSettings, settingsDocumentId } from '../database/settings-document.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { AdminSettings, SettingSections } from '../services/services.ts';
 import type { Store } from '../store/store.ts';

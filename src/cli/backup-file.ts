@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { markedEncoding } from '../document/text/text-encoding.ts';
 import { codeOf } from '../store/data-directory.ts';
 import { type BackupLine, backupLines } from './backup-lines.ts';

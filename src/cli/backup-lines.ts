@@ -7,7 +7,7 @@
  */
 
 import { createHash, type Hash } from 'node:crypto';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 
 const lineFeed = 0x0a;
 const formatMax = 1;

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { BackupGaps } from './backup-gaps.ts';
 import { type BackupHeader, type BackupLine, backupLines, type Lack, parseLine } from './backup-lines.ts';
 import type { Progress } from './progress.ts';

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { codeOf } from '../store/data-directory.ts';
 import { exitWithGaps } from './backup-gaps.ts';
 import { askMsMax, BackupParts, type Gathered } from './backup-parts.ts';

@@ -11,7 +11,7 @@ import { networkInterfaces } from 'node:os';
 import { extname, join, normalize } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { isLoopback } from '../config.ts';
+import { isLoopback } from '../config/config.ts';
 
 export interface DevApp {
   readonly name: string;

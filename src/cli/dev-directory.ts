@@ -12,7 +12,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { asDataDirectoryError } from '../store/data-directory.ts';
 import { makeDirectory } from '../store/make-directory.ts';
 

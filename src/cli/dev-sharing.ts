@@ -16,7 +16,7 @@ import {
   request as send,
 } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { type AppsOptions, appsIn, networkAddresses, pathOf, sendAppFile } from './dev-apps.ts';
 
 interface Sharing extends AppsOptions {

@@ -11,7 +11,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { isInUse } from '../store/level-open.ts';
 import type { DevDirectory } from './dev-directory.ts';
 

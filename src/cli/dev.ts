@@ -8,7 +8,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, dirname, join } from 'node:path';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { plainLine } from '../runtime/pino-log.ts';
 import { serveApps } from './dev-apps.ts';
 import {

@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { JsonFault } from '../document/json/json-reader.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';

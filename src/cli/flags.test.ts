@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { OptionsError } from '../config.ts';
-import { nearest } from '../nearest-name.ts';
+import { OptionsError } from '../config/config.ts';
+import { nearest } from '../errors/nearest-name.ts';
 import { helpText, readFlags } from './flags.ts';
 
 const table = {

@@ -7,8 +7,8 @@
  * are refused unless the command names them (its operands), because a stray word is more often a mistake than a wish.
  */
 
-import { OptionsError } from '../config.ts';
-import { unknownNameText } from '../nearest-name.ts';
+import { OptionsError } from '../config/config.ts';
+import { unknownNameText } from '../errors/nearest-name.ts';
 
 export interface Flag {
   /** The name of the value in the help text. A flag without one is on or off. */

@@ -1,5 +1,5 @@
 import { createServer } from 'node:net';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 
 export interface PortChoice {
   readonly ports: readonly number[];

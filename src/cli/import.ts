@@ -2,7 +2,7 @@
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
 import { type ReadFile, readFile } from '../files/read-file.ts';

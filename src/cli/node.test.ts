@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { node } from './node.ts';
 
 it.each([

@@ -1,6 +1,6 @@
 /** `tercet node list|add|promote|remove|replace`: shows and changes the members of a running cluster's group. */
 
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { alignedLines } from './columns.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
 import {

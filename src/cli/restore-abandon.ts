@@ -1,6 +1,6 @@
 /** `tercet restore --abandon`: gives up restores that were interrupted, and leaves their databases as far as they got. */
 
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { isClosedByRestore } from '../database/unfinished-restores.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { Progress } from './progress.ts';

@@ -1,8 +1,8 @@
 /** Refuses a restore before it writes anything: for a damaged file, or for a wish that the backup or the cluster cannot fulfil. */
 
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { templatesDatabase } from '../database/databases.ts';
-import { nearest } from '../nearest-name.ts';
+import { nearest } from '../errors/nearest-name.ts';
 import type { Overview } from '../overview/core/overview.ts';
 import { userTemplate } from '../sharing/names.ts';
 import { linesIn } from './backup-file.ts';

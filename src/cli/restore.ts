@@ -1,8 +1,8 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { checkName, isSystemDatabase, templatesDatabase } from '../database/databases.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { userTemplate } from '../sharing/names.ts';
 import { linesIn, withBackupFile } from './backup-file.ts';

@@ -4,7 +4,7 @@ import { openAsBlob } from 'node:fs';
 import { appendFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 
 /** Longer contents get a request of their own, which is not JSON. */
 const inlineBytesMax = 3_000_000;

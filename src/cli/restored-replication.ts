@@ -1,7 +1,8 @@
 /** Chooses the replication settings with which a restore creates a database, and tells the operator where these may surprise. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
+import { perUserSettings } from '../config/per-user-settings.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { withOwnerMore } from '../leaderless/core/changing-owners.ts';
@@ -9,7 +10,6 @@ import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.
 import { replicasDefault } from '../leaderless/core/presets.ts';
 import type { ShownCluster } from '../overview/core/status-answers.ts';
 import { databaseOf, isNamedAfter, userOf } from '../per-user/ownership.ts';
-import { perUserSettings } from '../per-user-settings.ts';
 import { parseSharedName, userTemplate } from '../sharing/names.ts';
 import { call, pathOf, unlessMissing } from './restore-calls.ts';
 import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';

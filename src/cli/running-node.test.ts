@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { runningNode } from './running-node.ts';
 
 function urlOf(

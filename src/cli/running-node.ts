@@ -5,7 +5,7 @@ import { unescape as percentDecoded } from 'node:querystring';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../client/client-errors.ts';
 import { HttpRequests, type RequestOptions } from '../client/http-requests.ts';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { trusting } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import { trustingFetch } from '../runtime/trusting-fetch.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeOptions } from '../config.ts';
+import type { NodeOptions } from '../config/config.ts';
 import { readServeOptions, type serveFlags } from './serve-options.ts';
 
 interface Sources {

@@ -5,13 +5,13 @@
  *   tercet serve --node n1 --config node.json      with TERCET_ADMIN=anna:secret in the environment
  */
 
-import type { AdjustableLimits, NodeOptions } from '../config.ts';
-import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../config.ts';
+import type { AdjustableLimits, NodeOptions } from '../config/config.ts';
+import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../config/config.ts';
 import { withPlainNumbers } from '../document/json/exact-number.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { EncodingFault } from '../document/text/text-encoding.ts';
-import { nearest } from '../nearest-name.ts';
+import { nearest } from '../errors/nearest-name.ts';
 import { type FlagTable, readFlags, unknown } from './flags.ts';
 
 export const serveFlags = {

@@ -1,7 +1,7 @@
 /** `tercet serve`: runs one node as a process, prints its URL, and stops cleanly when asked to. */
 
 import { readFileSync } from 'node:fs';
-import { type NodeOptions, resolveOptions } from '../config.ts';
+import { type NodeOptions, resolveOptions } from '../config/config.ts';
 import { mustBeFree } from '../http/listening.ts';
 import { openNode, type TercetNode } from '../node.ts';
 import { helpText } from './flags.ts';

@@ -3,9 +3,9 @@
 import type { SwitchPlan, SwitchProgress } from '../client/switch-shapes.ts';
 import { followSwitch, type ShownSwitches } from '../client/switching.ts';
 import { pause } from '../client/waiting.ts';
-import { OptionsError } from '../config.ts';
-import { sizeInWords } from '../size-in-words.ts';
-import { strategyNames } from '../strategies.ts';
+import { OptionsError } from '../config/config.ts';
+import { strategyNames } from '../config/strategies.ts';
+import { sizeInWords } from '../errors/format-size.ts';
 import { alignedLines } from './columns.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
 import { progressOn } from './progress.ts';

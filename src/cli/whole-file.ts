@@ -4,7 +4,7 @@ import { createWriteStream } from 'node:fs';
 import { rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Writable } from 'node:stream';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { codeOf, syncDirectory } from '../store/data-directory.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** The errors of the client. Each says whether a write may have happened. */
 
-import type { Subcode } from '../errors.ts';
+import type { Subcode } from '../errors/errors.ts';
 import type { BulkOutcome, SchemaIssue, Stored } from './shapes.ts';
 
 export type WriteOutcome = 'did_not_happen' | 'unknown';

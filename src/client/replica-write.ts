@@ -16,7 +16,7 @@
 
 import { digestOf, generationOf } from '../document/graph/revision.ts';
 import { hasDerivedForm } from '../document/graph/tree-projection.ts';
-import { assert } from '../errors.ts';
+import { assert } from '../errors/errors.ts';
 import {
   addWriteReply,
   startWrite,

@@ -3,8 +3,8 @@
  * would put all imports of that file into the first chunk of a device.
  */
 
-import { subcodeInWords } from '../error-words.ts';
-import type { Subcode } from '../errors.ts';
+import { subcodeInWords } from '../errors/error-messages.ts';
+import type { Subcode } from '../errors/errors.ts';
 import { ConflictError, RequestError } from './client-errors.ts';
 
 /** Whether a browser runs this code, in a page or in one of its workers. */

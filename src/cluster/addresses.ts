@@ -16,7 +16,7 @@
  * The stream between nodes, the replicator's links and forwarded requests all follow this one list.
  */
 
-import type { Peer } from '../config.ts';
+import type { Peer } from '../config/config.ts';
 
 export interface AddressesOptions {
   readonly self: string;

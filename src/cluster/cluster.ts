@@ -5,13 +5,14 @@
  * strategies.
  */
 
-import { type LeaderChoice, limits } from '../config.ts';
+import { type LeaderChoice, limits } from '../config/config.ts';
+import { isPulled } from '../config/strategies.ts';
 import type { Databases, RouteWrites } from '../database/databases.ts';
 import { checkName } from '../database/databases.ts';
 import type { AckSettings, ReplicaOwner, Replication, ReplicationChoice } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
 import type { Writes } from '../database/writing/writes.ts';
-import { failure, noDatabase, onceBegun } from '../errors.ts';
+import { failure, noDatabase, onceBegun } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Seniority } from '../leaderless/core/wanted-owners.ts';
 import type { Command, SwitchEntry } from '../log/catalog/commands.ts';
@@ -35,7 +36,6 @@ import { IdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { ClusterNodes, ClusterServices, ClusterStatus, OwnerReplacement } from '../services/services.ts';
-import { isPulled } from '../strategies.ts';
 import type { Addresses } from './addresses.ts';
 import { DatabaseLimit } from './database-limit.ts';
 import { NodeAdministration } from './node-administration.ts';

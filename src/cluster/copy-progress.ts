@@ -5,6 +5,7 @@
  * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
  */
 
+import { isPulled } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { messages } from '../peers/messages.ts';
 import { askPeer, isObject } from '../peers/peer-json.ts';
@@ -23,7 +24,6 @@ import { parsePosition } from '../replication/position.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClusterMember, CopyProgressService, FillingDatabase } from '../services/services.ts';
-import { isPulled } from '../strategies.ts';
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;

@@ -4,7 +4,7 @@
  */
 
 import { type Databases, isSystemDatabase } from '../database/databases.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 
 export class DatabaseLimit {
   readonly #databasesMax: number;

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import { WriteGate } from '../replication/removal.ts';

@@ -1,7 +1,7 @@
 /** Drives the removal of a node at both ends. The pure core (replication/removal.ts) decides, and this file asks, waits and explains. */
 
 import { someNames } from '../database/some-names.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { jsonBytes, objectIn } from '../peers/peer-json.ts';

@@ -13,7 +13,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isNodeName, type NodeSettings, nodeUrl, OptionsError, type Peer } from '../config.ts';
+import { isNodeName, type NodeSettings, nodeUrl, OptionsError, type Peer } from '../config/config.ts';
 import { syncDirectory } from '../store/data-directory.ts';
 import {
   type DirectoryPlace,

@@ -9,8 +9,8 @@
  * HTTP brings each request to the leader. So the leader itself has reached a new node before it adds it.
  */
 
-import { isLoopback, isNodeName, type LeaderChoice, nodeUrl, type Peer } from '../config.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { isLoopback, isNodeName, type LeaderChoice, nodeUrl, type Peer } from '../config/config.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { AdmissionOutcome } from '../log/group/administration.ts';
 import type { Group, MemberStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';

@@ -1,6 +1,6 @@
 /** Opens the cluster's log with its content: the catalog of all databases, and the documents of single-leader ones. */
 
-import type { LeaderChoice } from '../config.ts';
+import type { LeaderChoice } from '../config/config.ts';
 import { Catalog, type CatalogContext } from '../log/catalog/catalog.ts';
 import { repairBegun } from '../log/damage-repair.ts';
 import type { Group, GroupOptions } from '../log/group/group.ts';

@@ -3,7 +3,7 @@
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
-import { nodeUrl, type Peer } from '../config.ts';
+import { nodeUrl, type Peer } from '../config/config.ts';
 import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';

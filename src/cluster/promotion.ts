@@ -10,8 +10,8 @@
  * has counted for, and the disk of the only such voter may be gone.
  */
 
-import type { LeaderChoice } from '../config.ts';
-import { failure, type TercetError } from '../errors.ts';
+import type { LeaderChoice } from '../config/config.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { SurveyedMember } from '../log/group/administration.ts';
 import type { Group, GroupStatus } from '../log/group/group.ts';
 import type { PromotionOutcome } from '../log/group/raft/events.ts';

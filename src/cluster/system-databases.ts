@@ -6,12 +6,12 @@
  * replications, and run all those of the group.
  */
 
+import { isLogged } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { Group } from '../log/group/group.ts';
 import { BackgroundTask, type NextRun } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { isLogged } from '../strategies.ts';
 import type { Cluster } from './cluster.ts';
 
 const retryMs = 1_000;

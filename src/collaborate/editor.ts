@@ -6,10 +6,10 @@ import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-p
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import type { Doc } from 'yjs';
 import { afterToken } from '../access/token-end.ts';
-import { limits as nodeLimits } from '../config.ts';
+import { limits as nodeLimits } from '../config/config.ts';
 import { isNestedDeeper } from '../document/json/nesting.ts';
 import type { EditSteps } from '../document/text/edit-steps.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { ThreadEnded } from '../runtime/thread.ts';
 import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';

@@ -1,7 +1,7 @@
 /** Limits of live editing, in memory and time. */
 
-import { limits } from '../config.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { limits } from '../config/config.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 
 export const liveLimits = {
   messageBytesMax: limits.liveMessageBytesMax,

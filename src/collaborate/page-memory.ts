@@ -3,7 +3,7 @@
  * a page pays for the rest of it. So a user who has used up his share cannot stop the people who edit a document with him.
  */
 
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 
 /** A user who has used up his share may still watch a document, and show so much of himself there. */

@@ -28,7 +28,7 @@ import type { DocumentEdit, EditOutcome } from '../database/model.ts';
 import type { EditSteps } from '../document/text/edit-steps.ts';
 import { hasGuessBeyond } from '../document/text/text-sources.ts';
 import { authorsOfKind } from '../document/text/text-states.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';

@@ -8,7 +8,7 @@ import { withoutWaiting } from '../database/conflicts/merge-queue.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { instanceName } from '../database/instance.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';

@@ -20,7 +20,7 @@ import { encodeGraph } from '../document/graph/graph-codec.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { emptyGraph, indexOfRevision, nodeOf } from '../document/graph/revision-graph.ts';
 import { includes, storedText } from '../document/text/live-text.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
 import type { OpenText } from './open-text.ts';

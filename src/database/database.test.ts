@@ -12,7 +12,7 @@ import {
   write,
 } from '../../test/support/memory-database.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 
 const a = 'a'.repeat(32);

@@ -1,10 +1,10 @@
 /** One replica of one database: documents, their changes feed, local documents, attachments, settings. */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { ResolverRule } from '../document/merge/resolve.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
-import { failure, noDatabase, type TercetError } from '../errors.ts';
+import { failure, noDatabase, type TercetError } from '../errors/errors.ts';
 import { type Chapter, chapterAt, isWithin } from '../replication/chapters.ts';
 import { type FormerFeed, feedWith, presentPlace } from '../replication/former-feeds.ts';
 import type { Position } from '../replication/position.ts';

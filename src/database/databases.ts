@@ -1,8 +1,9 @@
 /** All databases of a node: their catalog, creation, deletion, and listeners for changes. */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
+import { isLogged } from '../config/strategies.ts';
 import type { Digest } from '../document/graph/revision.ts';
-import { failure, noDatabase, type TercetError } from '../errors.ts';
+import { failure, noDatabase, type TercetError } from '../errors/errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import {
@@ -18,7 +19,6 @@ import {
 } from '../store/keys.ts';
 import type { Operation, Store } from '../store/store.ts';
 import { WatchedStore } from '../store/watched-store.ts';
-import { isLogged } from '../strategies.ts';
 import type { SizeRules } from './admission/size-limit.ts';
 import type { Inherited, Judge } from './admission/validation.ts';
 import type { Database } from './database.ts';

@@ -10,7 +10,7 @@ import {
   openTestDatabases,
   write,
 } from '../../test/support/memory-database.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
 import type { KeyRange } from '../store/store.ts';

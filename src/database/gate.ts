@@ -13,8 +13,8 @@
  * 2. Only the cluster's log opens the gate. When a write has waited too long, the write fails and the gate stays shut.
  */
 
-import { leaderWaitMs } from '../config.ts';
-import { failure, TercetError } from '../errors.ts';
+import { leaderWaitMs } from '../config/config.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
 

@@ -3,7 +3,7 @@
  * them.
  */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../store/keys.ts';
 import { keyKinds, textOf } from '../store/keys.ts';

@@ -1,13 +1,13 @@
 /** The types with which other parts (HTTP, the replicator) call the database. */
 
+import type { StrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
-import type { TercetError } from '../errors.ts';
+import type { TercetError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { Succeed, Switch } from '../replication/switch-state.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import type { StrategyName } from '../strategies.ts';
 import type { ConflictResolver } from './settings.ts';
 import type { TextStates } from './text/text-states.ts';
 

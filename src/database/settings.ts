@@ -1,6 +1,6 @@
 /** Per-database settings, kept as one small JSON record. */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
 import type { ResolverRule } from '../document/merge/resolve.ts';
 import type { SecurityObject } from './model.ts';

@@ -1,6 +1,6 @@
 /** Parses the `_attachments` member as a client writes it: stubs, inline base64, or content that follows in the same body. */
 
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { AttachmentInput } from './document.ts';
 import { isJsonObject, namesInOrder, utf8Length } from './json/json-values.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import {
   type AttachmentStub,
   checkDocumentId,

@@ -8,7 +8,7 @@
  * them.
  */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { parseAttachments } from './attachment-input.ts';
 import { parseRevision, type Revision, revisionOf } from './graph/revision.ts';
 import { withFieldsInOrder } from './index-definition.ts';

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { bodyOf, edit, openTestDatabases, revisionOf } from '../../test/support/memory-database.ts';
 import type { DesignText, DocumentRevision } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { NodeFunctions } from './node-functions.ts';
 import { functionLimits } from './sandbox.ts';
 

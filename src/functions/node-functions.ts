@@ -16,7 +16,7 @@ import { type Judge, shownToFunctions } from '../database/admission/validation.t
 import type { Database } from '../database/database.ts';
 import type { ChangesFilter, DesignText, DocumentRevision } from '../database/model.ts';
 import { renderDocument } from '../document/document.ts';
-import { assert, failure, type TercetError } from '../errors.ts';
+import { assert, failure, type TercetError } from '../errors/errors.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { Moment } from '../runtime/moment.ts';
 import { isToBlame, ThreadEnded } from '../runtime/thread.ts';

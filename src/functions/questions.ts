@@ -1,6 +1,6 @@
 /** The questions of the node to the threads that run functions of design documents. */
 
-import type { ErrorCode } from '../errors.ts';
+import type { ErrorCode } from '../errors/errors.ts';
 
 /** The place of a function in its design document: `['filters', 'mine']`. */
 export type FunctionPath = readonly string[];

@@ -16,7 +16,7 @@ import {
   type QuickJSHandle,
   type QuickJSRuntime,
 } from 'quickjs-emscripten-core';
-import { sandboxLimitInWords } from '../error-words.ts';
+import { sandboxLimitInWords } from '../errors/error-messages.ts';
 import { interruptible } from '../runtime/safepoints.ts';
 import type { Engine } from './engine.ts';
 import { harness } from './harness.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { JsonObject } from '../document/json/json-values.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { compileSelector } from '../query/selector.ts';
 import { notCompiled } from './function-names.ts';
 import type { ToldFailure } from './questions.ts';

@@ -9,7 +9,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { Services } from '../services/services.ts';
 import { ascendingIds } from './exchange/ascending-ids.ts';
 import { createBodyWatch } from './exchange/body.ts';

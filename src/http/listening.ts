@@ -1,7 +1,7 @@
 /** Opens the server's port, and explains why if that fails. */
 
 import { createServer } from 'node:net';
-import { type NodeSettings, OptionsError } from '../config.ts';
+import { type NodeSettings, OptionsError } from '../config/config.ts';
 import type { App } from './app.ts';
 
 /** @throws OptionsError when the address is not available */

@@ -1,6 +1,6 @@
 /** Every endpoint of the node: its path, its methods, who may use it, and which handler answers. */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { type Listed, listByQueries, listDocuments } from './endpoints/all-documents.ts';
 import { compareReplicas } from './endpoints/anti-entropy.ts';
 import { deleteAttachment, putAttachment, readAttachment } from './endpoints/attachments.ts';

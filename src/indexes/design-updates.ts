@@ -8,7 +8,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { IndexedPlace } from '../database/feed/index-feed.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { DesignIndexes, IndexDefinition } from '../services/indexes.ts';
 
 type UpdateIndex = (database: Database, definition: IndexDefinition) => Promise<unknown>;

@@ -1,7 +1,7 @@
 /** The thread that keeps the indexes of a node. It runs users' functions, so the node may end it in the middle of a question. */
 
 import { workerData } from 'node:worker_threads';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { endOnlyAtSafepoints } from '../runtime/safepoints.ts';
 import type { ThreadData } from '../runtime/thread.ts';
 import { answerQuestions } from '../runtime/thread-port.ts';

@@ -10,7 +10,7 @@ import { createHash, randomInt } from 'node:crypto';
 import type { IndexedPlace } from '../database/feed/index-feed.ts';
 import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { type Engine, loadEngine } from '../functions/engine.ts';
 import { FunctionFault, type FunctionLimits, reasonLengthMax, Sandbox } from '../functions/sandbox.ts';
 import { supplementsFor } from '../functions/supplements.ts';

@@ -19,7 +19,7 @@ import {
   type IndexFeed,
 } from '../database/feed/index-feed.ts';
 import { documentParts } from '../document/document.ts';
-import { failure, isErrorCode } from '../errors.ts';
+import { failure, isErrorCode } from '../errors/errors.ts';
 import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';

@@ -1,7 +1,7 @@
 /** The questions of the node to the thread that keeps its indexes. */
 
 import type { IndexedPlace } from '../database/feed/index-feed.ts';
-import { type ErrorCode, failure } from '../errors.ts';
+import { type ErrorCode, failure } from '../errors/errors.ts';
 import type { IndexDefinition, IndexReduce, RowQuery } from '../services/indexes.ts';
 
 /** The replica of a database that an index follows. If the incarnation or the number changes, it is another database. */

@@ -1,6 +1,6 @@
 /** A user's reduce function, with the interface of a built-in one. */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { FunctionFault, type Sandbox } from '../functions/sandbox.ts';
 import type { Reducer } from '../query/built-in-reduces.ts';
 

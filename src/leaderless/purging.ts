@@ -5,7 +5,7 @@
 
 import type { PurgeOutcome } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { messages } from '../peers/messages.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';

@@ -7,7 +7,7 @@ import type { CopySource } from '../database/repair/mending.ts';
 import { someNames } from '../database/some-names.ts';
 import { purgeInTurn } from '../database/writing/local-writes.ts';
 import type { QuorumWish } from '../database/writing/writes.ts';
-import { failure, noDatabase } from '../errors.ts';
+import { failure, noDatabase } from '../errors/errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type {
   ComparedReplica,

@@ -1,6 +1,6 @@
 /** Hands leadership over when an operator asks for it, and explains each refusal. The node that takes over is in promotion.ts. */
 
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import type { Group, GroupStatus } from './group/group.ts';
 import type { TransferOutcome } from './group/raft/events.ts';
 

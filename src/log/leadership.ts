@@ -1,6 +1,6 @@
 /** Who leads a group, for requests that need the leader, or data that is as current as its own. */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { GroupPosition, LeaderPlace, LeaderServices } from '../services/services.ts';
 import type { Group } from './group/group.ts';

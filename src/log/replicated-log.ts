@@ -11,7 +11,7 @@
  */
 
 import type { Databases } from '../database/databases.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';

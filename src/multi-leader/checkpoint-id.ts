@@ -4,7 +4,7 @@
  * at which the replication began. So a replication that differs in one of these has checkpoints of its own.
  */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';

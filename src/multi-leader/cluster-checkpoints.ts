@@ -10,10 +10,10 @@
  *    replica, and counts only at a replica that has copied it so far.
  */
 
+import { isPulled } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { namedPositions, parsePosition } from '../replication/position.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
-import { isPulled } from '../strategies.ts';
 import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
 import { type Checkpoints, checkpointChanged, type ReplicationEndpoint } from './endpoint.ts';
 

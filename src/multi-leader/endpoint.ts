@@ -3,7 +3,7 @@
 import type { RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { Stamp } from '../document/stamp.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { Checkpoint } from './core/checkpoint.ts';
 
 /** A revision on its way from a source to a target. */

@@ -1,5 +1,6 @@
 /** Makes the two ends of a replication from its request, and decides where a database of this node takes its writes. */
 
+import { isPulled } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { replicationDefault } from '../database/replication-default.ts';
@@ -8,7 +9,6 @@ import type { Digest } from '../document/graph/revision.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import type { DesignFunctions } from '../services/functions.ts';
 import type { Wholeness } from '../services/wholeness.ts';
-import { isPulled } from '../strategies.ts';
 import { ClusterCheckpoints } from './cluster-checkpoints.ts';
 import type { Checkpoints, ReplicationEndpoint } from './endpoint.ts';
 import type { RemoteAddress } from './http-client.ts';

@@ -3,7 +3,7 @@
  * form of each one is checked.
  */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { parseRevision } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';

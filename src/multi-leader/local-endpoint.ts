@@ -1,7 +1,7 @@
 /** A database of this node as one end of a replication. It uses direct calls, not HTTP. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { functionRequest } from '../database/feed/function-request.ts';
@@ -16,7 +16,7 @@ import type { DifferenceOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
 import { readJsonText } from '../document/json/json-text.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { SharedSelector } from '../selectors/shared-selector.ts';
 import { type DesignFunctions, filterWish } from '../services/functions.ts';

@@ -1,11 +1,11 @@
 /** Checks the request for a replication: the JSON of POST /_replicate and of `_replicator` documents. */
 
 import { validateHeaderName, validateHeaderValue } from 'node:http';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { replicationId } from './core/checkpoint.ts';
 import type { ChangesSelection } from './endpoint.ts';
 

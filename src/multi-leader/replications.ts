@@ -1,7 +1,7 @@
 /** All replications that a node shows behind one interface: its own requests, the documents of the cluster, and their forms for clients. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';

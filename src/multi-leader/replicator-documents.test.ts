@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { openTestDatabases, write } from '../../test/support/memory-database.ts';
 import { openTestReplications } from '../../test/support/replications.ts';
 import type { Databases } from '../database/databases.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';

@@ -11,12 +11,12 @@
  * A user who writes `paused` into that member stops the replication in the same way, and keeps its checkpoints.
  */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangeRow, DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { readJsonText } from '../document/json/json-text.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { Timers } from '../runtime/timers.ts';
 import type { JobEnd } from './job.ts';

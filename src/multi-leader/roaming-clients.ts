@@ -13,6 +13,7 @@
  * Nodes that are out of touch delay nobody. Losing a checkpoint only makes a client compare its data again.
  */
 
+import { isLogged } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { keepLaterLocal, type LocalDocument } from '../database/local-documents.ts';
@@ -22,7 +23,6 @@ import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { RoamingClients } from '../services/services.ts';
 import type { Strategies } from '../services/strategy.ts';
-import { isLogged } from '../strategies.ts';
 import type { WantedRevisions } from './endpoint.ts';
 import type { LinkedPeer } from './linked-peer.ts';
 import { missingHere } from './local-endpoint.ts';

@@ -6,9 +6,9 @@
  * no harm, because a target joins a revision only once.
  */
 
+import { isLogged } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ClusterServices } from '../services/services.ts';
-import { isLogged } from '../strategies.ts';
 
 export const replicatorName = '_replicator';
 /** The member of a document that ties its replication to one node. */

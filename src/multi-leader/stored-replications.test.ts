@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { openTestDatabases, write } from '../../test/support/memory-database.ts';
 import type { Databases } from '../database/databases.ts';
 import { ackDefault } from '../database/replication-default.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { createLog } from '../runtime/pino-log.ts';
 import { systemClock } from '../runtime/system-clock.ts';

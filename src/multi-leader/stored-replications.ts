@@ -12,14 +12,14 @@
  * after an edit or a deletion. So equal documents of several nodes become one, and a move that is repeated after a crash adds nothing.
  */
 
-import { isLoopback, limits } from '../config.ts';
+import { isLoopback, limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
 import { type Digest, deriveRevision, digestOf } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { readJsonText } from '../document/json/json-text.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';

@@ -3,12 +3,12 @@
  * bytes.
  */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { checkContentType } from '../document/attachment-input.ts';
 import { parseDocument } from '../document/document.ts';
 import { generationOf, type Revision } from '../document/graph/revision.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import {
   badReply,
   type FetchedChunk,

@@ -1,12 +1,12 @@
 /** The figures of this node that the overview has beside its status. */
 
+import type { StrategyName } from '../config/strategies.ts';
 import { isClosedByRestore, readRestoreNotes } from '../database/unfinished-restores.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
 import type { Services } from '../services/services.ts';
-import type { StrategyName } from '../strategies.ts';
 import type { CountedNeed, Health, Need, Placement, SomeDatabases } from './core/overview.ts';
 import { namesMax } from './core/shortfalls.ts';
 import { sparing } from './sparing.ts';

@@ -1,6 +1,6 @@
 /** Gives each message of another node to the one part that has registered for its kind. messages.ts lists the kinds. */
 
-import { assert } from '../errors.ts';
+import { assert } from '../errors/errors.ts';
 import { type Message, messages } from './messages.ts';
 import { type MessageHandler, PeerRefusal, type RequestHandler } from './peer-acceptor.ts';
 

@@ -16,7 +16,7 @@
  * transport does not read. Numbers are big-endian. Frames need no checksum: TCP has one, and stored data has its own.
  */
 
-import { assert } from '../errors.ts';
+import { assert } from '../errors/errors.ts';
 
 const frameHeaderBytes = 9;
 export const callerKindMax = 239;

@@ -8,14 +8,14 @@
 
 import { settingsOpenSignUp } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { leaderWaitMs } from '../config.ts';
-import { failure, TercetError } from '../errors.ts';
+import { leaderWaitMs } from '../config/config.ts';
+import { type PerUserSection, perUserSection } from '../config/per-user-settings.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { type PerUserSection, perUserSection } from '../per-user-settings.ts';
 import { pause } from '../runtime/pause.ts';
 import type { AdminSettings, Principal, SettingSections } from '../services/services.ts';
 import type { UserDatabaseServices } from '../services/user-databases.ts';

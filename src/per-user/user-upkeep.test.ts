@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { edit, write } from '../../test/support/memory-database.ts';
 import { TestLog } from '../../test/support/scripted-log.ts';
+import { perUserSection } from '../config/per-user-settings.ts';
 import { replicationDefault } from '../database/replication-default.ts';
 import { adminsOnly } from '../database/settings.ts';
-import { failure } from '../errors.ts';
-import { perUserSection } from '../per-user-settings.ts';
+import { failure } from '../errors/errors.ts';
 import { createLog } from '../runtime/pino-log.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { databaseOf, userOf } from './ownership.ts';

@@ -16,14 +16,14 @@
 
 import { userIdPrefix } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
+import type { PerUserSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
-import type { PerUserSection } from '../per-user-settings.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';

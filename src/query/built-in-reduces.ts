@@ -3,7 +3,7 @@
  * messages.
  */
 
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { compareValues } from './collation.ts';
 
 export interface ReducedRow {

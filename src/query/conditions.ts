@@ -12,7 +12,7 @@
 
 import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequest, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors/errors.ts';
 import { badArgument, type ValueMatcher, valueOperator } from './selector-operators.ts';
 
 export type Matcher = (document: unknown) => boolean;

@@ -6,7 +6,7 @@
  * references, possessive repetition, atomic groups, conditions, recursion.
  */
 
-import { badRequest, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors/errors.ts';
 
 export interface CharacterSet {
   readonly negated: boolean;

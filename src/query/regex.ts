@@ -10,7 +10,7 @@
  * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
-import { badRequest } from '../errors.ts';
+import { badRequest } from '../errors/errors.ts';
 import {
   type Assertion,
   type CharacterSet,

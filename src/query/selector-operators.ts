@@ -1,7 +1,7 @@
 /** The operators of Mango selectors that test a single value. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequest, type TercetError } from '../errors.ts';
+import { badRequest, type TercetError } from '../errors/errors.ts';
 import { compareCodeUnits } from './code-units.ts';
 import { collatedSet } from './collated-set.ts';
 import { compareCollated, compareValues, type ValueOrder } from './collation.ts';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { matchesSelector } from 'pouchdb-selector-core';
 import { describe, expect, it } from 'vitest';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { compileSelector } from './selector.ts';
 
 function refusal(selector: unknown): string {

@@ -1,9 +1,9 @@
 /** Measures and compiles the Mango selector of a client, within the limits of a node. conditions.ts says what a selector means. */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { ExactNumber, withPlainNumbers } from '../document/json/exact-number.ts';
 import { isJsonObject, isPlainValue, namesInOrder } from '../document/json/json-values.ts';
-import { badRequest, failure } from '../errors.ts';
+import { badRequest, failure } from '../errors/errors.ts';
 import { compileCondition, type Matcher } from './conditions.ts';
 import { compileRegex } from './regex.ts';
 import { patternLengthMax } from './regex-parser.ts';

@@ -1,6 +1,6 @@
 /** Counts members: how many of them are a majority, and which value enough of them have reached. */
 
-import { assert } from '../errors.ts';
+import { assert } from '../errors/errors.ts';
 
 /** The smallest number of members for which any two choices have one in common. */
 export function majorityOf(size: number): number {

@@ -15,7 +15,7 @@
  * cluster/switching/core/leading.ts decides when the commands are logged, and succession.ts what a node does at `succeed`.
  */
 
-import type { StrategyName } from '../strategies.ts';
+import type { StrategyName } from '../config/strategies.ts';
 import type { Position } from './position.ts';
 
 /** The part of a database's replication that a switch depends on. */

@@ -12,7 +12,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
-import { OptionsError } from '../config.ts';
+import { OptionsError } from '../config/config.ts';
 import { markedEncoding } from '../document/text/text-encoding.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { Log } from './log.ts';

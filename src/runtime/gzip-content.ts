@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { createGunzip } from 'node:zlib';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 
 /** Decompresses while streaming. The consumer must limit the bytes that it takes. */
 export async function* inflated(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

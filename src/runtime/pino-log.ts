@@ -1,6 +1,6 @@
 import { type DestinationStream, pino } from 'pino';
-import type { LogLevel } from '../config.ts';
-import { TercetError } from '../errors.ts';
+import type { LogLevel } from '../config/config.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { Log } from './log.ts';
 
 /** The bytes that may wait while the log's reader takes nothing; further lines are lost. */

@@ -1,7 +1,7 @@
 /** The inner side of a {@link Thread}: answers its questions one after the other. */
 
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../errors.ts';
+import { assert } from '../errors/errors.ts';
 import { outOfMemoryStatus, type ThreadOrder } from './thread.ts';
 
 /** Ends the calling thread as a full heap does, for memory that lies outside of its heap. */

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { ThreadQueue } from './thread-queue.ts';
 
 describe('The queue of a thread', () => {

@@ -11,8 +11,8 @@
  */
 
 import { performance } from 'node:perf_hooks';
-import { limits } from '../config.ts';
-import { failure } from '../errors.ts';
+import { limits } from '../config/config.ts';
+import { failure } from '../errors/errors.ts';
 
 const longMs = 100;
 /** A tenant is slow for so many times the duration of its question. */

@@ -1,7 +1,7 @@
 /** The thread for selectors that may take long. The node ends it when one takes too long. */
 
-import { limits } from '../config.ts';
-import { TercetError } from '../errors.ts';
+import { limits } from '../config/config.ts';
+import { TercetError } from '../errors/errors.ts';
 import { isWithinSize } from '../query/selector.ts';
 import { answerQuestions } from '../runtime/thread-port.ts';
 import { perform, type SelectorAnswer, type SelectorQuestion, SelectorWork } from './selector-work.ts';

@@ -7,10 +7,10 @@
  * Partial indexes and validations match in the threads of indexes and functions, under the limits of those.
  */
 
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import { withPlainNumbers } from '../document/json/exact-number.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { failure, isErrorCode } from '../errors.ts';
+import { failure, isErrorCode } from '../errors/errors.ts';
 import type { Covering } from '../query/mango/covering.ts';
 import { type FieldIndex, type IndexScan, isNamed, type Plan } from '../query/mango/planner.ts';
 import { measureSelector, type SelectorMeasures } from '../query/selector.ts';

@@ -3,7 +3,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
-import type { TercetError } from '../errors.ts';
+import type { TercetError } from '../errors/errors.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import type { Principal } from './services.ts';
 

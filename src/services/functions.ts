@@ -2,7 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { ChangesFilter } from '../database/model.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 
 /** The filter function that a feed asks for. */
 export type FilterWish =

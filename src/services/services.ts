@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationChoice, SecurityObject } from '../database/model.ts';
-import type { TercetError } from '../errors.ts';
+import type { TercetError } from '../errors/errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
 import type { Collaboration, EditorTokens } from './collaboration.ts';

@@ -3,11 +3,11 @@
  * them.
  */
 
+import type { StrategyName } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
 import type { RouteWrites } from '../database/databases.ts';
 import type { CopySource } from '../database/repair/mending.ts';
 import type { Writes } from '../database/writing/writes.ts';
-import type { StrategyName } from '../strategies.ts';
 
 export interface Strategy {
   /**

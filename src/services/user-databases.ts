@@ -1,6 +1,6 @@
 /** The private database of each user; src/per-user keeps them. */
 
-import type { PerUserSection } from '../per-user-settings.ts';
+import type { PerUserSection } from '../config/per-user-settings.ts';
 import type { Principal } from './services.ts';
 
 export interface UserDatabaseServices {

@@ -1,7 +1,7 @@
 /** The comparisons of leaderless replicas that sessions need. However many requests wait, they share one round with each peer. */
 
 import type { Database } from '../database/database.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ComparedReplica, LeaderlessServices } from '../services/leaderless-services.ts';

@@ -8,7 +8,7 @@
  * leaderless replica compares itself with a peer that has the data.
  */
 
-import { leaderWaitMs } from '../config.ts';
+import { leaderWaitMs } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import type { Mark } from '../replication/session-marks.ts';

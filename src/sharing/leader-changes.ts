@@ -13,13 +13,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { requireAdmin, rightOf, rightsIn } from '../access/database-security.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ReplicationChoice, SecurityObject } from '../database/model.ts';
 import { adminsOnly, type ConflictResolver, settingsFor } from '../database/settings.ts';
 import { isClosedByRestore } from '../database/unfinished-restores.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { JsonObject } from '../services/services.ts';

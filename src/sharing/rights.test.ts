@@ -3,10 +3,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isPublic, rightOf, rightsIn } from '../access/database-security.ts';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { decodeSettings, defaultSettings, encodeSettings } from '../database/settings.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { type GivenRight, givenRights, type Person } from '../services/sharing.ts';
 import {
   changed,

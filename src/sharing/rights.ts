@@ -16,10 +16,10 @@
  */
 
 import { groupIn, includes, isPublic, rightOf, rightsIn } from '../access/database-security.ts';
-import { limits } from '../config.ts';
+import { limits } from '../config/config.ts';
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import {
   type GivenRight,
   givenRights,

@@ -6,7 +6,7 @@
 import { highest, rightsIn } from '../access/database-security.ts';
 import type { Databases } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { ListedDatabase, Person, Right } from '../services/sharing.ts';
 import { parseSharedName, type SharedName } from './names.ts';
 import { hasManagers } from './rights.ts';

@@ -4,7 +4,7 @@ import { givenRight } from '../access/database-security.ts';
 import type { Inherited } from '../database/admission/validation.ts';
 import type { Database } from '../database/database.ts';
 import { templatesDatabase } from '../database/databases.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { DocumentHooks } from '../services/services.ts';
 import type { Invitation, ListedDatabase, Person, SharingServices } from '../services/sharing.ts';
 import { DeletedAccounts, type DeletedAccountsContext, deletionOf } from './deleted-accounts.ts';

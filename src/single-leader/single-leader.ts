@@ -5,19 +5,19 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
-import { leaderWaitMs } from '../config.ts';
+import { leaderWaitMs } from '../config/config.ts';
+import { isLogged } from '../config/strategies.ts';
 import { isSystemDatabase, type RouteWrites } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import { type CopySource, noCopies } from '../database/repair/mending.ts';
 import type { WriteOptions, Writes } from '../database/writing/writes.ts';
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import type { LogContext, UsedLog } from '../log/replicated-log.ts';
 import { LoggedWrites } from '../log/writes/logged-writes.ts';
 import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';
 import { jsonBytes } from '../peers/peer-json.ts';
 import type { Strategy } from '../services/strategy.ts';
-import { isLogged } from '../strategies.ts';
 import { bringBack } from './recovery/bringing-back.ts';
 import { RecoveredArrivals } from './recovery/recovered-arrivals.ts';
 import {

@@ -1,6 +1,6 @@
 /** The error for a value that the disk changed, and a description in words of the value that belongs to a key. */
 
-import { failure, TercetError } from '../errors.ts';
+import { failure, TercetError } from '../errors/errors.ts';
 import { bodyKeyParts, keyKinds, kindOf, numberOf, textOf } from './keys.ts';
 
 const database = 0x44;

@@ -12,7 +12,7 @@
  */
 
 import { randomInt } from 'node:crypto';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { PREFIX_BYTES, readU48 } from './keys.ts';
 import { compareKeys } from './sorted-entries.ts';
 import type { Entry, KeyRange, Operation } from './store.ts';

@@ -6,7 +6,7 @@
 
 import { dirname } from 'node:path';
 import { ClassicLevel, type Iterator } from 'classic-level';
-import { systemCodeInWords } from '../error-words.ts';
+import { systemCodeInWords } from '../errors/error-messages.ts';
 import { asDataDirectoryError, DataDirectoryError, inUseError } from './data-directory.ts';
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>;

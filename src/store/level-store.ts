@@ -31,8 +31,8 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { systemCodeInWords } from '../error-words.ts';
-import { assert, failure, TercetError } from '../errors.ts';
+import { systemCodeInWords } from '../errors/error-messages.ts';
+import { assert, failure, TercetError } from '../errors/errors.ts';
 import { changedOnDisk, whatIsAt } from './changed-on-disk.ts';
 import { type CommitRecord, commitKey, decodeCommitRecord, encodeCommitRecord } from './commit-record.ts';
 import {

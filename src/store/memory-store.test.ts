@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 import { createMemoryStore } from './memory-store.ts';
 import type { Operation } from './store.ts';
 

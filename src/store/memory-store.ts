@@ -11,7 +11,7 @@
  * `failure('insufficient_storage')`. Left out: space on disk (`approximateBytes` counts bytes of entries).
  */
 
-import { assert, TercetError } from '../errors.ts';
+import { assert, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { changedOnDisk } from './changed-on-disk.ts';
 import { DiskWatch } from './disk-watch.ts';

@@ -9,8 +9,8 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { systemCodeInWords } from '../error-words.ts';
-import { failure, type TercetError } from '../errors.ts';
+import { systemCodeInWords } from '../errors/error-messages.ts';
+import { failure, type TercetError } from '../errors/errors.ts';
 import { readLog } from './level-log.ts';
 
 export type PlainLevel = ClassicLevel<Buffer, Buffer>;

@@ -1,7 +1,7 @@
 /** Finds the writes in a frame between nodes, with the codecs of the parts that send and receive it. */
 
 import type { DocumentEdit } from '../database/model.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import { decodeVerdicts } from '../leaderless/messages/answer-codec.ts';
 import { decodeInserts } from '../leaderless/messages/revision-codec.ts';
 import { type DatabaseRef, decodeCommand } from '../log/catalog/commands.ts';

@@ -1,8 +1,8 @@
 /** The steps of one document that this node sees while a write of it is traced. */
 
+import { isLogged } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { unlessLost } from '../store/changed-on-disk.ts';
-import { isLogged } from '../strategies.ts';
 import type { NodeRecord, Sighting, Step, Subject } from './core/trace.ts';
 import type { Contents, LogPlace, Write } from './frames.ts';
 

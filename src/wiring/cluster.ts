@@ -4,7 +4,7 @@ import { formatOnBehalfOf, onBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterContext } from '../cluster/cluster.ts';
 import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
 import { type Asker, askForLeader, askForMembership } from '../cluster/peer-questions.ts';
-import type { NodeSettings } from '../config.ts';
+import type { NodeSettings } from '../config/config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import { placementOf } from '../leaderless/core/placement.ts';

@@ -8,9 +8,9 @@ import {
   rememberSeparated,
 } from '../cluster/identity.ts';
 import { askPeerUuid } from '../cluster/peer-questions.ts';
-import type { NodeSettings } from '../config.ts';
+import type { NodeSettings } from '../config/config.ts';
 import { Databases } from '../database/databases.ts';
-import { TercetError } from '../errors.ts';
+import { TercetError } from '../errors/errors.ts';
 import type { NodeFunctions } from '../functions/node-functions.ts';
 import type { Trust } from '../runtime/certificates.ts';
 import { digest128 } from '../runtime/digest.ts';

@@ -1,7 +1,7 @@
 /** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
 
 import type { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
-import { settableDepthMax } from '../config.ts';
+import { settableDepthMax } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
@@ -12,7 +12,7 @@ import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { isNestedDeeper } from '../document/json/nesting.ts';
 import { EncodingFault } from '../document/text/text-encoding.ts';
-import { failure } from '../errors.ts';
+import { failure } from '../errors/errors.ts';
 
 /** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
 export function embeddedDatabases(

@@ -2,16 +2,16 @@
 
 import { join } from 'node:path';
 import type { WrittenSettings } from '../access/written-settings.ts';
-import type { NodeSettings } from '../config.ts';
+import type { NodeSettings } from '../config/config.ts';
 import { type App, createApp } from '../http/app.ts';
 import { corsSettings } from '../http/exchange/cors.ts';
 import { writtenCorsSettings } from '../http/exchange/written-cors.ts';
 import type { Certificates } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
+import { packageDirectory, version } from '../runtime/version.ts';
 import { diskRoom } from '../store/disk-room.ts';
 import type { Store } from '../store/store.ts';
-import { packageDirectory, version } from '../version.ts';
 import type { Network } from './network.ts';
 import { type WatchedServices, watch } from './watching.ts';
 

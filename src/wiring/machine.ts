@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Agent } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { NodeSettings, OpenOptions } from '../config.ts';
+import type { NodeSettings, OpenOptions } from '../config/config.ts';
 import type { App } from '../http/app.ts';
 import type { Transport } from '../http/exchange/client-connection.ts';
 import type { Log } from '../runtime/log.ts';
@@ -11,10 +11,10 @@ import { createLog } from '../runtime/pino-log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
+import { version } from '../runtime/version.ts';
 import { type Damage, type LevelStore, openLevelStore } from '../store/level-store.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import type { Store } from '../store/store.ts';
-import { version } from '../version.ts';
 
 export type NodeStore = Store & Pick<LevelStore, 'identity'>;
 

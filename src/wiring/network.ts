@@ -11,7 +11,7 @@ import {
   OptionsError,
   type Peer,
   peersInTheOpen,
-} from '../config.ts';
+} from '../config/config.ts';
 import { isWildcard, schemeOf, shownHost } from '../http/listening.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { createPeerTransport, noPeers, type PeerTransport } from '../peers/peer-transport.ts';

@@ -5,7 +5,7 @@
 
 import { Addresses } from '../cluster/addresses.ts';
 import type { Databases } from '../database/databases.ts';
-import { assert, failure } from '../errors.ts';
+import { assert, failure } from '../errors/errors.ts';
 import { readGroup, settled, writeRecord } from '../log/group/founding.ts';
 import { clusterGroup } from '../log/group/kinds.ts';
 import { nodeIdOf } from '../log/group/node-id.ts';

@@ -1,7 +1,7 @@
 /** Connects shared databases to the cluster, and to the parsers that HTTP has for the settings of a database. */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import type { NodeSettings } from '../config.ts';
+import type { NodeSettings } from '../config/config.ts';
 import { objectParameters } from '../http/input/parameters.ts';
 import { conflictResolver, mustBeKnown, replicationChoice } from '../http/input/replication-parameters.ts';
 import { Sharing, type SharingContext } from '../sharing/sharing.ts';

@@ -5,7 +5,7 @@ import { peerProofHeader, provePeer } from '../../src/access/peer-proof.ts';
 import type { Databases, RouteWrites } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
 import type { AckWish, WriteOptions, WriteReceipt } from '../../src/database/writing/writes.ts';
-import { failure, type TercetError } from '../../src/errors.ts';
+import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { replicationOf } from '../../src/log/catalog/replication-choice.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type {

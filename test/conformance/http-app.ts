@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createAccess } from '../../src/access/access.ts';
 import { WrittenSettings } from '../../src/access/written-settings.ts';
-import { limits } from '../../src/config.ts';
+import { limits } from '../../src/config/config.ts';
 import { type Databases, openDatabases, type RouteWrites } from '../../src/database/databases.ts';
 import { NodeFunctions } from '../../src/functions/node-functions.ts';
 import { createApp } from '../../src/http/app.ts';

@@ -1,7 +1,7 @@
 /** Answers that cannot be given as they were meant: a client hears of it at once, and is never left waiting. */
 
 import { afterEach, expect, test } from 'vitest';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { defaultCorsSettings } from '../../src/http/exchange/cors.ts';
 import type { CorsSettings } from '../../src/services/services.ts';
 import { startTestApp, type TestApp } from './http-app.ts';

@@ -4,7 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { leaderWaitMs } from '../../src/config.ts';
+import { leaderWaitMs } from '../../src/config/config.ts';
 import type { LeaderPlace } from '../../src/services/services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';

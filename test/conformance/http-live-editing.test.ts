@@ -4,7 +4,7 @@ import { Doc } from 'yjs';
 import { editMessage } from '../../src/collaborate/messages.ts';
 import type { PagesContext } from '../../src/collaborate/pages.ts';
 import { storedText } from '../../src/document/text/live-text.ts';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';

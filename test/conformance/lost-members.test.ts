@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { node } from '../../src/cli/node.ts';
 import { status } from '../../src/cli/status.ts';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/runtime/version.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
 

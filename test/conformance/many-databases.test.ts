@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import type { NodeOptions } from '../../src/config.ts';
+import type { NodeOptions } from '../../src/config/config.ts';
 import { Databases } from '../../src/database/databases.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { messages } from '../../src/peers/messages.ts';

@@ -2,8 +2,8 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../ports.ts';
 import { eventually, openWorld, type Reply } from './replication-world.ts';

@@ -2,8 +2,8 @@
 
 import { cp, rm } from 'node:fs/promises';
 import { afterAll, describe, expect, test } from 'vitest';
+import { strategyNames } from '../../src/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, untilInRegions } from './replication-world.ts';
 import { switchTo } from './switching-world.ts';

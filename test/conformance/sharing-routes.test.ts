@@ -4,10 +4,10 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { StrategyName } from '../../src/config/strategies.ts';
 import type { Methods, Routes } from '../../src/http/request/router.ts';
 import { routes } from '../../src/http/routes.ts';
 import type { TercetNode } from '../../src/node.ts';
-import type { StrategyName } from '../../src/strategies.ts';
 import { casesOfRun } from '../cases.ts';
 import {
   marked,

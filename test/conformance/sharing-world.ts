@@ -3,8 +3,8 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'vitest';
+import { type StrategyName, strategyNames } from '../../src/config/strategies.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
-import { type StrategyName, strategyNames } from '../../src/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { freePorts } from '../ports.ts';
 import { ask } from './node-requests.ts';

@@ -7,7 +7,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TercetError } from '../../src/errors.ts';
+import { TercetError } from '../../src/errors/errors.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
 import { batchOf } from './store-faults-batches.ts';
 

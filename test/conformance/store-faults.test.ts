@@ -3,7 +3,7 @@
 import { rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { TercetError } from '../../src/errors.ts';
+import { TercetError } from '../../src/errors/errors.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
 import type { Store } from '../../src/store/store.ts';
 import { waitUntil } from '../waiting.ts';

@@ -2,15 +2,15 @@
 
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { piecesOf } from '../../src/peers/peer-frames.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
+import { version } from '../../src/runtime/version.ts';
 import { RecoveredArrivals } from '../../src/single-leader/recovery/recovered-arrivals.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
-import { version } from '../../src/version.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
 import { write } from '../support/memory-database.ts';

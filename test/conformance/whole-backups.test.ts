@@ -7,9 +7,9 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { backup } from '../../src/cli/backup.ts';
 import { linesIn } from '../../src/cli/backup-file.ts';
 import { restore } from '../../src/cli/restore.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { DatabaseKeys, keyKinds } from '../../src/store/keys.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { startTestApp } from './http-app.ts';
 import { eventually, openWorld } from './replication-world.ts';

@@ -3,6 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import {
   type DeviceOptions,
   memoryStorage,
@@ -10,7 +11,6 @@ import {
   type SharedDatabase,
 } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
 import { eventually } from '../conformance/replication-world.ts';

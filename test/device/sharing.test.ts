@@ -3,8 +3,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/client.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { ConflictError, NoAnswerError } from '../../src/device/device.ts';
-import { strategyNames } from '../../src/strategies.ts';
 import { casesOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
 import { idsIn } from './lone-node.ts';

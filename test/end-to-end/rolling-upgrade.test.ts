@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/runtime/version.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, lastReleaseVersion, releasedMain } from './build.ts';

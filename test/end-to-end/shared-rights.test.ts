@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { strategyNames } from '../../src/strategies.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { databaseName, sha256 } from '../conformance/sharing-world.ts';
 import { waitUntil } from '../waiting.ts';

@@ -9,7 +9,7 @@
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { strategyNames } from '../../src/strategies.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { openHarness, type TestNode } from './harness.ts';

@@ -8,7 +8,7 @@ import { connect } from 'node:tls';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { leaderWaitMs } from '../../src/config.ts';
+import { leaderWaitMs } from '../../src/config/config.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { type Authority, createAuthority } from '../certificates.ts';
 import { freePorts } from '../ports.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lawBugs } from '../../simulation/laws/canaries.ts';
 import { runLaws } from '../../simulation/laws/run.ts';
-import { strategyNames } from '../../src/strategies.ts';
+import { strategyNames } from '../../src/config/strategies.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 0.5;

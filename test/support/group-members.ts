@@ -1,7 +1,7 @@
 /** Members of a group for tests: real HTTP servers and links in one process, each over a disk that outlives it. */
 
 import { randomUUID } from 'node:crypto';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { type CommittedEntry, type Group, type GroupOptions, openGroup } from '../../src/log/group/group.ts';
 import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';

@@ -12,7 +12,7 @@ import type {
 } from '../../src/database/model.ts';
 import { parseDocument } from '../../src/document/document.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';

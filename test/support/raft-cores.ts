@@ -3,7 +3,7 @@
  * are durable when the test says so. Not a simulator: no clock, no workload, no checkers.
  */
 
-import { assert } from '../../src/errors.ts';
+import { assert } from '../../src/errors/errors.ts';
 import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
 import type {
   Entry,

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { Addresses } from '../../src/cluster/addresses.ts';
 import { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { Catalog, type CatalogContext } from '../../src/log/catalog/catalog.ts';
 import type {
   CommittedEntry,

@@ -5,7 +5,7 @@ import { expect } from 'vitest';
 import { Addresses } from '../../src/cluster/addresses.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import { failure } from '../../src/errors.ts';
+import { failure } from '../../src/errors/errors.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
 import type { GroupSettings } from '../../src/log/group/settings.ts';
 import { Inbox } from '../../src/peers/inbox.ts';

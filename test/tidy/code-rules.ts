@@ -57,7 +57,7 @@ export const purity: Rule = {
 const strategyNames: ReadonlySet<unknown> = new Set(['single-leader', 'multi-leader', 'leaderless']);
 /** The list of strategies, the parser of what requests say of them, and the codec of what the log says. */
 const homesOfStrategyNames = [
-  'src/strategies.ts',
+  'src/config/strategies.ts',
   'src/http/input/replication-parameters.ts',
   'src/log/catalog/replication-choice.ts',
 ];
@@ -70,7 +70,7 @@ function comparedWith({ node }: SyntaxNode): readonly Node[] {
 
 export const strategiesByTrait: Rule = {
   name: 'no strategy is known by its name',
-  why: 'a strategy that comes later would be forgotten there: ask src/strategies.ts for a trait, or for the settings that are needed',
+  why: 'a strategy that comes later would be forgotten there: ask src/config/strategies.ts for a trait, or for the settings that are needed',
   broken: [
     example('src/http/endpoints/backup.ts', "if (replication.strategy === 'multi-leader') catchUp();"),
     example('src/cluster/cluster.ts', "const isOther = 'single-leader' !== strategy;"),
@@ -90,7 +90,7 @@ export const strategiesByTrait: Rule = {
   },
 };
 
-const homeOfWords = 'src/error-words.ts';
+const homeOfWords = 'src/errors/error-messages.ts';
 const sentenceNames = /^(message|reason|detail|stack|statusText)$/;
 const searches = /^(includes|startsWith|endsWith|match|search|indexOf|lastIndexOf)$/;
 
@@ -127,7 +127,7 @@ function isWordsOf(subject: Node, value: Node | null): boolean {
 
 export const codesNotWords: Rule = {
   name: 'no code decides by the words of a message',
-  why: `a better sentence would break it: give the refusal a subcode in src/errors.ts, or read a stranger's words in ${homeOfWords}`,
+  why: `a better sentence would break it: give the refusal a subcode in src/errors/errors.ts, or read a stranger's words in ${homeOfWords}`,
   broken: [
     example('src/client/calls.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
     example('src/client/calls.ts', "const isOld = (await response.clone().text()).includes('Tercet-After');"),

@@ -39,7 +39,7 @@ export const importDirection: Rule = {
       "type Place = import('../../leaderless/core/placement.ts').Place;",
     ),
     example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
-    example('src/config.ts', "import { serve } from './cli/serve.ts';"),
+    example('src/config/config.ts', "import { serve } from './cli/serve.ts';"),
     example('src/document/winner.ts', "import type { Services } from '../services/services.ts';"),
     example('src/store/keys.ts', "import { drive } from '../group/driver.ts';"),
     example('src/unheard-of/thing.ts', 'export const thing = 1;'),

@@ -4,13 +4,13 @@
  */
 
 export const everywhere: readonly string[] = [
-  'src/errors.ts',
-  'src/error-words.ts',
-  'src/config.ts',
-  'src/nearest-name.ts',
-  'src/size-in-words.ts',
-  'src/strategies.ts',
-  'src/per-user-settings.ts',
+  'src/errors/errors.ts',
+  'src/errors/error-messages.ts',
+  'src/config/config.ts',
+  'src/errors/nearest-name.ts',
+  'src/errors/format-size.ts',
+  'src/config/strategies.ts',
+  'src/config/per-user-settings.ts',
 ];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */

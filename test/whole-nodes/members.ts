@@ -2,7 +2,7 @@
 
 import type { SeededRandom } from '../../simulation/random.ts';
 import { node } from '../../src/cli/node.ts';
-import { OptionsError } from '../../src/config.ts';
+import { OptionsError } from '../../src/config/config.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
 import { type Answer, isOk, type World } from './world.ts';

@@ -6,10 +6,11 @@
  * The work belongs to one `prepare`, and ends when the record of the database names another one or none.
  */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { Switching } from '../../database/model.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { forgetReached, type ReachedCopy, reachedCopies } from '../../log/catalog/reached-copies.ts';
 import { identityOf } from '../../log/catalog/replication-choice.ts';
 import { countersText } from '../../log/state-transfer/changes.ts';
@@ -18,7 +19,6 @@ import type { Position } from '../../replication/position.ts';
 import { isHolder } from '../../replication/switch-state.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { CopyingStanding, FeedSource, Gathering, SwitchCopying } from '../../services/switching.ts';
-import { isLogged } from '../../strategies.ts';
 
 /** The node that gives the copy may be a follower in the base's region, and apply the last entries a moment later. */
 const behindMs = 5;

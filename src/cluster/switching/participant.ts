@@ -1,9 +1,10 @@
 /** The part of every node in a switch: it does what the leader's questions say (core/standing.ts), and tells how it stands. */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { Switching } from '../../database/model.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { countersOf, countersText } from '../../log/state-transfer/changes.ts';
 import type { CommandLog } from '../../log/writes/command-log.ts';
 import type { Inbox } from '../../peers/inbox.ts';
@@ -21,7 +22,6 @@ import type { SwitchCopying } from '../../services/switching.ts';
 import type { Wholeness } from '../../services/wholeness.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
-import { isLogged } from '../../strategies.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Standing, SwitchQuestion } from './core/standing.ts';
 import { type FeedPage, Landmarks, readPage } from './landmarks.ts';

@@ -2,7 +2,7 @@
 
 import { isSystemDatabase } from '../../database/databases.ts';
 import type { Switching } from '../../database/model.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { SwitchEntry } from '../../log/catalog/commands.ts';
 import type { FormerFeed } from '../../replication/former-feeds.ts';
 import { isHolder, type Succeed } from '../../replication/switch-state.ts';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { noPeers } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';

@@ -1,7 +1,7 @@
 /** Keeps acknowledged writes from drops that were committed before them. replication/unconfirmed-writes.ts decides. */
 
 import type { Databases } from '../../database/databases.ts';
-import { failure, noDatabase, onceBegun, TercetError } from '../../errors.ts';
+import { failure, noDatabase, onceBegun, TercetError } from '../../errors/errors.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';

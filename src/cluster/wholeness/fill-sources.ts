@@ -1,5 +1,6 @@
 /** Asks the other members how far a node that had an empty disk has copied their multi-leader databases, and whether they are whole. */
 
+import { isPulled } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
@@ -7,7 +8,6 @@ import { askPeer, isObject, jsonBytes } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { awaitedSource, isFilling, type RegionPlace, type Source } from '../../replication/wholeness.ts';
 import type { ClusterMember, LeaderServices } from '../../services/services.ts';
-import { isPulled } from '../../strategies.ts';
 import type { NodeCopyProgress } from '../copy-progress.ts';
 import type { NodeStage } from './stage.ts';
 

@@ -1,6 +1,6 @@
 /** Leads a node through its stages until it is whole. It gathers the facts, and replication/wholeness.ts decides. */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { isFilling, nextStage } from '../../replication/wholeness.ts';
 import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';

@@ -7,7 +7,7 @@
 import type { RouteWrites } from '../../database/databases.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import type { Writes } from '../../database/writing/writes.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { WriteGate } from '../../replication/removal.ts';
 import type { Wholeness } from '../../services/wholeness.ts';
 import type { Drops } from './drops.ts';

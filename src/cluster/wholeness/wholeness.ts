@@ -1,15 +1,15 @@
 /** Holds up the use of databases of which this node has only a part, and says why. replication/wholeness.ts decides. */
 
-import { leaderWaitMs } from '../../config.ts';
+import { leaderWaitMs } from '../../config/config.ts';
+import { isLogged, isPulled } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { type Gap, gapOf, type RegionPlace, silenceMsMax, type Use } from '../../replication/wholeness.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessServices, UnfilledReplica } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import type { Lack, Wholeness } from '../../services/wholeness.ts';
-import { isLogged, isPulled } from '../../strategies.ts';
 import type { Drops } from './drops.ts';
 import type { NodeStage } from './stage.ts';
 

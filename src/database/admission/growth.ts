@@ -5,12 +5,12 @@
  * Only the node that takes a write from a client judges it. Copies between nodes have no author and are never refused.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { stem } from '../../document/graph/graph-trimming.ts';
 import { generationOf } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { isJsonObject, namesInOrder } from '../../document/json/json-values.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { DocumentEdit, JudgedWrite } from '../model.ts';
 import type { Head } from '../storage/records.ts';
 

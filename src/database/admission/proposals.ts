@@ -11,7 +11,7 @@ import type { RenderableDocument } from '../../document/document.ts';
 import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { isLeaf, nodeOf } from '../../document/graph/revision-graph.ts';
 import { pathOf } from '../../document/graph/revision-path.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { DocumentEdit, ReplicatedRevision } from '../model.ts';
 import type { Head } from '../storage/records.ts';
 import { type ApplySettings, ancestorsAttachments, joinedHead, resolveEdit } from '../writing/apply.ts';

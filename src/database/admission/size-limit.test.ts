@@ -9,7 +9,7 @@ import {
   openTestDatabases,
   revisionOf,
 } from '../../../test/support/memory-database.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { databaseRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';

@@ -15,7 +15,7 @@
 import { contentTypeLengthMax } from '../../document/attachment-input.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { digestOf, generationOf } from '../../document/graph/revision.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';

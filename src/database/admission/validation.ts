@@ -22,7 +22,7 @@
  */
 
 import { type RenderOptions, renderDocument } from '../../document/document.ts';
-import { failure, onceBegun, type TercetError } from '../../errors.ts';
+import { failure, onceBegun, type TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type {

@@ -15,7 +15,7 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { isInConflict, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { formatPosition, parsePosition } from '../../replication/position.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { type DatabaseKeys, keyKinds, numberOf } from '../../store/keys.ts';

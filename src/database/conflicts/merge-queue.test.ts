@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { arrival, bodyValue, edit, judgeAtOnce } from '../../../test/support/memory-database.ts';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { withState } from '../../document/text/live-text.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';

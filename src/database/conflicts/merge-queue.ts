@@ -6,8 +6,8 @@
  * The state belongs to the module, because the nodes of a process share its processors and its memory.
  */
 
-import { limits } from '../../config.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { limits } from '../../config/config.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { Thread, ThreadEnded } from '../../runtime/thread.ts';
 import { ThreadQueue } from '../../runtime/thread-queue.ts';
 import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';

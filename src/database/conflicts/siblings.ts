@@ -15,7 +15,7 @@ import { isNestedDeeper } from '../../document/json/nesting.ts';
 import { resolveByTime } from '../../document/merge/last-write-wins.ts';
 import { planMerge } from '../../document/merge/merge-leaves.ts';
 import type { ResolvableLeaf, Settlement } from '../../document/merge/resolve.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type { EditOutcome } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';

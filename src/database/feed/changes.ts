@@ -8,7 +8,7 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Chapter } from '../../replication/chapters.ts';
 import {
   formatPosition,

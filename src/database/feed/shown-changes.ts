@@ -1,6 +1,6 @@
 /** Asks the store which changes readers can see, for the position of an answer. */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { DocumentContext } from '../reading/reads.ts';
 import { decodeHeadSummary } from '../storage/records.ts';

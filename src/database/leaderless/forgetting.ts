@@ -13,7 +13,7 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { pathOf } from '../../document/graph/revision-path.ts';
 import { beforeAllStamps } from '../../document/stamp.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { burialOf, graveGraph, mergedGrave } from '../../leaderless/core/graves.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
 import { forgetBodies, placeWinner } from '../writing/placing.ts';

@@ -7,7 +7,7 @@ import {
   openTestDatabase,
   write,
 } from '../../../test/support/memory-database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
 import { bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
 import { digest128 } from '../../runtime/digest.ts';

@@ -14,7 +14,7 @@
 
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
 import { BucketSums } from '../../leaderless/core/bucket-sums.ts';
 import { graveOf } from '../../leaderless/core/graves.ts';

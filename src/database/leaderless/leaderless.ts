@@ -2,7 +2,7 @@
 
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { assert, failure } from '../../errors.ts';
+import { assert, failure } from '../../errors/errors.ts';
 import type { Grave } from '../../leaderless/core/graves.ts';
 import { idDigestOf } from '../../leaderless/core/hash-buckets.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';

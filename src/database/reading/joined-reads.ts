@@ -4,7 +4,7 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { tombstonesGraph } from '../../leaderless/core/graves.ts';
 import type { Steps } from '../../leaderless/core/steps.ts';
 import { keyKinds, keyName } from '../../store/keys.ts';

@@ -8,7 +8,7 @@
 
 import { type Revision, revisionOf } from '../../document/graph/revision.ts';
 import { treeLeaves } from '../../document/graph/tree-projection.ts';
-import type { TercetError } from '../../errors.ts';
+import type { TercetError } from '../../errors/errors.ts';
 import { changedOnDisk, isLost } from '../../store/changed-on-disk.ts';
 import { keyKinds, textOf } from '../../store/keys.ts';
 import { type LocalDocument, localDocuments } from '../local-documents.ts';

@@ -10,7 +10,7 @@
  *     give up   no node has it: reading it stays an error until somebody writes or purges it
  */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';

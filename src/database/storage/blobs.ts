@@ -11,7 +11,7 @@
 
 import type { Hash } from 'node:crypto';
 import { createHash } from 'node:crypto';
-import { failure, noDatabase, type TercetError } from '../../errors.ts';
+import { failure, noDatabase, type TercetError } from '../../errors/errors.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';

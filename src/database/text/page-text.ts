@@ -53,7 +53,7 @@ import {
   sourcesOf,
 } from '../../document/text/text-sources.ts';
 import { editsBeyond, editsOfAll, sharedBy } from '../../document/text/text-states.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { digest128 as digest } from '../../runtime/digest.ts';
 import type { Needs } from '../conflicts/merge-sides.ts';
 import type { BodyRecord } from '../storage/records.ts';

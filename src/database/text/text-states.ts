@@ -6,7 +6,7 @@
  */
 
 import { mayGetState } from '../../document/text/live-text.ts';
-import type { TercetError } from '../../errors.ts';
+import type { TercetError } from '../../errors/errors.ts';
 import { doJob, type TextEdit } from '../conflicts/merge-jobs.ts';
 import { inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from '../conflicts/merge-queue.ts';
 import type { DocumentEdit } from '../model.ts';

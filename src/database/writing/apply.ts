@@ -15,7 +15,7 @@ import { addRevision, emptyGraph, isLeaf, nodeOf } from '../../document/graph/re
 import { addPath } from '../../document/graph/revision-path.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { isStamp, mergedStamp, type Stamp, stampOfDeviceEdit } from '../../document/stamp.ts';
-import { assert, failure, TercetError } from '../../errors.ts';
+import { assert, failure, TercetError } from '../../errors/errors.ts';
 import { judgeArrival } from '../../leaderless/core/graves.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
 import { refusalOfAttachments, refusalOfGraph } from '../admission/growth.ts';

@@ -17,7 +17,7 @@ import type { AttachmentStub } from '../../document/document.ts';
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { deriveRevision, generationMax, generationOf } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
 import { isTextEdit, withStateInTurn } from '../text/text-states.ts';

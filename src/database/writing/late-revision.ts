@@ -18,7 +18,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { digestOf, generationMax, generationOf } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { emptyGraph, isLeaf, nodeOf, winnerOf } from '../../document/graph/revision-graph.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
 import { type ApplySettings, applyReplicated } from './apply.ts';
 import { endOfOvertaken, recordOf } from './edited-revision.ts';

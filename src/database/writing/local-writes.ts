@@ -2,7 +2,7 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';

@@ -13,7 +13,7 @@ import {
   type RevisionGraph,
   winnerOf,
 } from '../../document/graph/revision-graph.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { exhume } from '../leaderless/forgetting.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
 import type { Turn } from './turn.ts';

@@ -2,7 +2,7 @@
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { decideTransaction, type WriteTrace } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { Head } from '../storage/records.ts';

@@ -7,7 +7,7 @@ import {
   revisionOf,
 } from '../../../test/support/memory-database.ts';
 import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../database.ts';
 import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
 import { Turn } from './turn.ts';

@@ -6,7 +6,7 @@
  * writes are always cut alike.
  */
 
-import { onceBegun } from '../../errors.ts';
+import { onceBegun } from '../../errors/errors.ts';
 import type { Turn } from './turn.ts';
 
 /** A turn takes no further task after this cost, and a task no further write. */

@@ -3,7 +3,7 @@
  * {@link Validation} writes it again, so clients do not see this outcome.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { EditOutcome } from '../model.ts';
 
 export const unjudgedError = failure(

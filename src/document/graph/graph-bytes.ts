@@ -1,6 +1,6 @@
 /** Reads and writes the parts of graph-codec.ts: bytes, whole numbers in groups of seven bits (low first), digests. */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { parseRevision, type Revision } from './revision.ts';
 
 /** The bytes are no graph, so the disk changed them. */

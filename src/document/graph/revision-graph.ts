@@ -20,7 +20,7 @@
  * graph-trimming.ts the ways to shrink a graph, graph-codec.ts its bytes. Bodies and authors are not part of the graph.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { compareRevisions, generationOf, normalizedParents, type Revision } from './revision.ts';
 import { compareLeaves } from './winner.ts';
 

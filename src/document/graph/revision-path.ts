@@ -7,7 +7,7 @@
  * parents.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
 import {
   compareRevisions,

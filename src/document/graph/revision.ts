@@ -6,7 +6,7 @@
  * out the author and the time, because otherwise two leaders would make two revisions of one edit.
  */
 
-import { assert, badRequest } from '../../errors.ts';
+import { assert, badRequest } from '../../errors/errors.ts';
 
 declare const revisionBrand: unique symbol;
 

@@ -8,7 +8,7 @@
  * names such as `10`, which JavaScript objects list before all others, sorted as numbers.
  */
 
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../errors/errors.ts';
 import { ExactNumber } from './exact-number.ts';
 import { namesInOrder } from './json-values.ts';
 

@@ -7,7 +7,7 @@
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
  */
 
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../errors/errors.ts';
 
 const zero = 0x30;
 const shownCharactersMax = 40;

@@ -1,6 +1,6 @@
 /** Paths to members of a document, as Mango writes them: `a.b` is member b of member a. */
 
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../errors/errors.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
 
 const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;

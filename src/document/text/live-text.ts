@@ -29,7 +29,7 @@ import {
   snapshot,
   type Text,
 } from 'yjs';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { Digest, Revision } from '../graph/revision.ts';
 import { canonicalJson } from '../json/canonical-json.ts';
 import { readJsonText } from '../json/json-text.ts';

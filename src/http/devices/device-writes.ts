@@ -4,6 +4,7 @@
  * the document `tea` five seconds before it sent the request. `marks` has the marks of revisions under the same names.
  */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import {
@@ -17,10 +18,9 @@ import {
 import { derivedTombstone } from '../../document/graph/tree-projection.ts';
 import { marksLengthMax } from '../../document/merge/marks.ts';
 import { stampedAuthor } from '../../document/stamp.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { isLogged } from '../../strategies.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { asObject, member } from '../input/json-guard.ts';
 import { requireDeviceUser } from '../request/device-user.ts';

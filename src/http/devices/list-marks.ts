@@ -8,7 +8,7 @@
  * does neither, so a change of leaders or a restart never looks like a restore.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { ClusterStatus } from '../../services/services.ts';
 
 /** The cluster after a read barrier. */

@@ -6,12 +6,12 @@
  * The trail of visits (replication/visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
  */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { SyncOpening } from '../../document/synced-document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { judgeTrail, markOf, type Trail, type Visit, visitsMax } from '../../replication/visits.ts';
 import { digest128 } from '../../runtime/digest.ts';
-import { isLogged } from '../../strategies.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { instanceStartTime } from '../request/database-instance.ts';
 

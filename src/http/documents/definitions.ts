@@ -3,10 +3,10 @@
  * definition in one step, and does so again for many later requests. Ordinary documents stay bytes, and need no such bound.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { bodyNames } from '../../document/document.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { isWithinSize } from '../../query/selector.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -3,7 +3,7 @@
  * already.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { builtInReducer } from '../../query/built-in-reduces.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -16,7 +16,7 @@ import {
 } from '../../document/document.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { StreamedAnswer } from '../exchange/streamed-answer.ts';
 import { asObject } from '../input/json-guard.ts';

@@ -1,6 +1,6 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { refuseLongLists } from '../../database/admission/growth.ts';
 import type { Database } from '../../database/database.ts';
 import type {
@@ -19,7 +19,7 @@ import {
 } from '../../document/document.ts';
 import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

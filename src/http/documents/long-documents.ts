@@ -6,7 +6,7 @@
 import { bodyNames } from '../../document/document.ts';
 import { canonicalParts, isLong } from '../../document/json/canonical-json.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Exchange } from '../exchange/exchange.ts';

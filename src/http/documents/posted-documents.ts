@@ -2,7 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { withDocuments } from '../exchange/arriving-documents.ts';
 import { requireJsonType } from '../exchange/body.ts';

@@ -3,11 +3,11 @@
  * not heard yet. So a write with an idempotency key is a conflict only once this node has the revisions of the others.
  */
 
+import { isPulled } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import { failure, onceBegun, type TercetError } from '../../errors.ts';
+import { failure, onceBegun, type TercetError } from '../../errors/errors.ts';
 import type { Sessions } from '../../services/sessions.ts';
-import { isPulled } from '../../strategies.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 
 /** Makes the edits of a request. @throws TercetError `write_outcome_unknown`, ... */

@@ -1,7 +1,7 @@
 /** Bounds a write that cannot be cut into turns, because all its documents change together. */
 
 import type { Database } from '../../database/database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 

@@ -1,7 +1,7 @@
 /** `POST /{db}/_anti_entropy`: compares the replicas of a leaderless database now, whatever its settings say. */
 
 import type { Database } from '../../database/database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type {
   ComparedReplica,
   FillProgress,

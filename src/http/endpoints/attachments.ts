@@ -1,11 +1,11 @@
 /** `/{db}/{doc}/{attachment}`: contents on their own, streamed both ways, with ranges. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, BlobReference, DocumentEdit, DocumentRevision } from '../../database/model.ts';
 import { checkAttachmentName, checkContentType, isContentType } from '../../document/attachment-input.ts';
 import { type AttachmentStub, checkDocumentId } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { MeasuredContent } from '../../runtime/gzip-content.ts';
 import { contentOf, requireReader } from '../documents/document-answer.ts';
 import {

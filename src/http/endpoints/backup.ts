@@ -28,7 +28,7 @@ import {
   restoreNotePrefix,
 } from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure, noDatabase, TercetError } from '../../errors.ts';
+import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
 import { readJsonObject } from '../exchange/body.ts';

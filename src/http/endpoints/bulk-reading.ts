@@ -1,12 +1,12 @@
 /** `_bulk_get`: named revisions of many documents, as JSON or, when asked for, as `multipart/mixed`. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { OpenRevision } from '../../database/model.ts';
 import type { OpenOptions } from '../../database/reading/reads.ts';
 import { generationOf, parseRevision } from '../../document/graph/revision.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
 import {

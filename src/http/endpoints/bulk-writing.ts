@@ -1,10 +1,10 @@
 /** `_bulk_docs`: many documents in one request. Each is written or refused by itself. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { failure, onceBegun, TercetError } from '../../errors.ts';
+import { failure, onceBegun, TercetError } from '../../errors/errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import { isSwitched } from '../../database/gate.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import {

@@ -1,6 +1,6 @@
 /** `/_cluster/nodes`: lists the members of the group, and adds, promotes and removes them. */
 
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type {
   AdmittedNode,
   ClusterMember,

@@ -1,6 +1,6 @@
 /** `/_cluster/overview`, `/_cluster/events` and `/_cluster/traces`. */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { Watching } from '../../services/watching.ts';
 import type { Exchange } from '../exchange/exchange.ts';

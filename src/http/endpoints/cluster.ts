@@ -1,6 +1,6 @@
 /** `/_cluster`: the group of single-leader databases, and its leader. */
 
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { ClusterServices, ClusterStatus, JsonObject, Services } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import { diskCode, diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';

@@ -10,11 +10,11 @@
  * The connection of an editor has the rights of its user. Before it is taken over, every refusal is an ordinary answer.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { runJob, textWeight } from '../../database/conflicts/merge-queue.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { countRefusal } from '../exchange/counters.ts';
 import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';

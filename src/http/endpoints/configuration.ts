@@ -4,9 +4,9 @@
  * and counts for all nodes of the cluster. A setting that an option fixes is refused with the name of that option.
  */
 
-import { OptionsError } from '../../config.ts';
-import { failure, type TercetError } from '../../errors.ts';
-import { perUserSettings } from '../../per-user-settings.ts';
+import { OptionsError } from '../../config/config.ts';
+import { perUserSettings } from '../../config/per-user-settings.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { readJson } from '../exchange/body.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -9,7 +9,7 @@
  * request, with the new revision as the only side, brings one of them back.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { ConflictRow } from '../../database/conflicts/conflict-list.ts';
 import type { ConflictOutline } from '../../database/conflicts/explained-conflict.ts';
 import type { Database } from '../../database/database.ts';
@@ -18,7 +18,7 @@ import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { authorOf, type Stamp } from '../../document/stamp.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import {

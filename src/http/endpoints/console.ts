@@ -2,7 +2,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { acceptsGzip, sendEmpty, writeHead } from '../exchange/respond.ts';
 import { forwardedPrefix } from '../request/browser-guard.ts';

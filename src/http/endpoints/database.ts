@@ -1,13 +1,13 @@
 /** `/{db}`: creating, describing and deleting a database, and how it is replicated. */
 
 import { includes, rightsIn } from '../../access/database-security.ts';
+import { isLogged, isPulled, strategyNames } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabase } from '../../database/databases.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import { replicationDefault } from '../../database/replication-default.ts';
-import { failure, noDatabase, TercetError } from '../../errors.ts';
+import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
 import type { JsonObject, OwnerReplacement } from '../../services/services.ts';
-import { isLogged, isPulled, strategyNames } from '../../strategies.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';

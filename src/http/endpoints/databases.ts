@@ -1,7 +1,7 @@
 /** Lists of databases: `/_all_dbs`, `/_dbs_info`, `/_db_updates`. */
 
-import { failure } from '../../errors.ts';
-import { isLogged } from '../../strategies.ts';
+import { isLogged } from '../../config/strategies.ts';
+import { failure } from '../../errors/errors.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';

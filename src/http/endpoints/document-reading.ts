@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision, OpenRevision, ReadOptions } from '../../database/model.ts';
 import type { DocumentReader } from '../../database/reading/joined-reads.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import {
   contentsFor,
   type DocumentView,

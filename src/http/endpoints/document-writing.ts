@@ -1,12 +1,12 @@
 /** PUT, POST, DELETE and COPY of one document; a PUT may be a `multipart/related` body with its attachments. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { Stamp } from '../../document/stamp.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { requireDesign } from '../documents/design-document.ts';
 import { foundDocument, requireReader } from '../documents/document-answer.ts';

@@ -4,10 +4,10 @@
  * a grave on another replica. This replica takes graves only from other replicas, never from a client.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';

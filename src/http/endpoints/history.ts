@@ -1,7 +1,7 @@
 /** `GET /{db}/{doc}?revisions=graph`: all branches of a document, and all parents of its merges. */
 
 import type { Database } from '../../database/database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
 import { count } from '../input/query.ts';

@@ -5,11 +5,11 @@
  * replicator keeps its checkpoints here and sends `"_revisions":{"start":0,"ids":["1"]}` along.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { renderDocument } from '../../document/document.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { parseIncoming } from '../documents/document-input.ts';
 import { longBody, type MadeBody } from '../documents/long-documents.ts';

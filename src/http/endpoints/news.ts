@@ -11,7 +11,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { pause } from '../../runtime/pause.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import { inNextSlice, yieldIfDue } from '../../runtime/time-slices.ts';

@@ -1,7 +1,7 @@
 /** `/_node/{name}`: the figures of one node for operators' tools. `_local` is the node that answers. */
 
 import { memoryUsage } from 'node:process';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendBytes, sendJson } from '../exchange/respond.ts';
 import { changeConfiguration, configuration, descend } from './configuration.ts';

@@ -3,7 +3,7 @@
 import { givenRight, highest, includes, isPublic } from '../../access/database-security.ts';
 import { userIdPrefix } from '../../access/user-documents.ts';
 import { isSystemDatabase } from '../../database/databases.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { count, json } from '../input/query.ts';

@@ -1,7 +1,7 @@
 /** Probes for orchestrators: `/livez`, `/readyz`. */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { ClusterStatus } from '../../services/services.ts';
-import { isLogged } from '../../strategies.ts';
 import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';

@@ -13,7 +13,7 @@ import type { LeaderlessPart, NamedRevision } from '../../database/leaderless/le
 import type { QuarantinedRevision } from '../../database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { revisionParameter } from '../documents/document-input.ts';
 import { readJsonObject } from '../exchange/body.ts';

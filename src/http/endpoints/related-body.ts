@@ -9,7 +9,7 @@
 import type { Database } from '../../database/database.ts';
 import type { BlobReference } from '../../database/model.ts';
 import type { AttachmentInput } from '../../document/document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { MeasuredContent } from '../../runtime/gzip-content.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import type { JsonObject } from '../../services/services.ts';

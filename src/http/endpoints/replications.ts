@@ -1,6 +1,6 @@
 /** Replications: `/_replicate`, `/_scheduler/*`, `/_active_tasks`. */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { IndexerTask } from '../../services/indexes.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';

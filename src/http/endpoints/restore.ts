@@ -17,12 +17,12 @@
  * A piece is a content that no revision names, so a compaction removes it later.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { isDesignId } from '../../database/writing/turn.ts';
 import { stampFrom } from '../../document/stamp.ts';
-import { failure, onceBegun, TercetError } from '../../errors.ts';
+import { failure, onceBegun, TercetError } from '../../errors/errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -1,10 +1,10 @@
 /** `_revs_diff` and `_missing_revs`: the revisions of a replication source that this database does not have. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { RevisionDifference } from '../../database/model.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -1,6 +1,6 @@
 /** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { holdBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson, writeHead } from '../exchange/respond.ts';

@@ -1,7 +1,7 @@
 /** `/_session`: signs a user in, shows the present user, signs out. */
 
 import { shownRoles } from '../../database/admission/validation.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Principal } from '../../services/services.ts';
 import { readBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';

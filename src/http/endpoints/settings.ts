@@ -1,15 +1,15 @@
 /** A database's settings and upkeep: `_security`, `_revs_limit`, `_purged_infos_limit`, `_compact`, `_purge` ... */
 
 import { includes, isPublic, rightOf } from '../../access/database-security.ts';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { writeJsonText } from '../../document/json/json-text.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors.ts';
-import { nearest } from '../../nearest-name.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
+import { nearest } from '../../errors/nearest-name.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { isLogged } from '../../strategies.ts';
 import { requireSmallDefinition } from '../documents/definitions.ts';
 import { revisionParameter } from '../documents/document-input.ts';
 import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';

@@ -4,11 +4,11 @@
  */
 
 import { includes, isPublic, rightOf, rightsIn } from '../../access/database-security.ts';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase, templatesDatabase } from '../../database/databases.ts';
-import { failure, TercetError } from '../../errors.ts';
-import { unknownNameText } from '../../nearest-name.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
+import { unknownNameText } from '../../errors/nearest-name.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { givenRights, type SharingServices } from '../../services/sharing.ts';
 import { isRewound, listMark } from '../devices/list-marks.ts';

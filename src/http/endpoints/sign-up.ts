@@ -4,9 +4,9 @@
  */
 
 import { userIdPrefix } from '../../access/user-documents.ts';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import {
   documentEdit,
   parseIncoming,

@@ -1,6 +1,6 @@
 /** Says what changes for the clients of a database when it switches its strategy. Programs may translate the codes. */
 
-import { isLogged, type StrategyName } from '../../strategies.ts';
+import { isLogged, type StrategyName } from '../../config/strategies.ts';
 
 export interface Guarantees {
   readonly strategy: StrategyName;

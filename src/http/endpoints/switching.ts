@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { EndedSwitch, ReplicationChoice } from '../../database/model.ts';
 import type { ConflictResolver } from '../../database/settings.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { ActiveTask, Services } from '../../services/services.ts';
 import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -15,7 +15,7 @@ import {
   type SyncOpening,
   type Traces,
 } from '../../document/synced-document.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';
 import { firstPosition, positionText, resume, type SyncPosition } from '../devices/sync-position.ts';

@@ -1,16 +1,16 @@
 /** `_transact`: writes all documents of a request or none, if the documents that the client has read are unchanged. */
 
 import { createHash } from 'node:crypto';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
+import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
 import type { Transaction } from '../../database/writing/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { namesInOrder } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { isLogged } from '../../strategies.ts';
 import {
   admit,
   documentEdit,

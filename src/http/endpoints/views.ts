@@ -9,7 +9,7 @@
 import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DesignIndexes, Indexes, IndexReduce, OpenIndex, ReducedGroup } from '../../services/indexes.ts';
 import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';

@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { isDatabaseReader, onlyReads } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
 import type { ArrivingContent } from '../../database/storage/blobs.ts';
-import { type ErrorCode, TercetError } from '../../errors.ts';
+import { type ErrorCode, TercetError } from '../../errors/errors.ts';
 import { SideBySide } from '../../runtime/side-by-side.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { Base64Reader } from '../input/base64-reader.ts';

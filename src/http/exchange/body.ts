@@ -8,8 +8,8 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { limits } from '../../config.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { limits } from '../../config/config.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { inflated } from '../../runtime/gzip-content.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';

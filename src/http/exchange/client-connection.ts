@@ -13,7 +13,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { inNextSlice, isOverdue, type Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';
 import { endOfChunks, endOfHead, endsWithBlankLine, isLineBreak } from './request-ends.ts';

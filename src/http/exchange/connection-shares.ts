@@ -11,7 +11,7 @@
  */
 
 import type { ServerResponse } from 'node:http';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
 

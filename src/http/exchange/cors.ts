@@ -1,6 +1,6 @@
 /** Cross-origin requests, as configured: preflights and the headers of ordinary answers. */
 
-import { isLoopback } from '../../config.ts';
+import { isLoopback } from '../../config/config.ts';
 import type { CorsSettings } from '../../services/services.ts';
 import type { Exchange } from './exchange.ts';
 

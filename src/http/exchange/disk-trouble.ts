@@ -1,6 +1,6 @@
 /** Describes the trouble with a node's disk, for `/readyz`, `/_cluster` and `tercet status`. */
 
-import type { DiskCode } from '../../errors.ts';
+import type { DiskCode } from '../../errors/errors.ts';
 import { diskSilentMsMax, forLong } from '../../store/disk-watch.ts';
 import type { StoreHealth } from '../../store/store.ts';
 

@@ -6,7 +6,7 @@ import { peerProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/joined-reads.ts';
 import type { WriteOptions } from '../../database/writing/writes.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Mark } from '../../replication/session-marks.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { LeaderServices, Principal, Services } from '../../services/services.ts';

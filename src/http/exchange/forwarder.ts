@@ -31,7 +31,7 @@ import {
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOf, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { switched } from '../../database/gate.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { systemTrust, type Trust } from '../../runtime/certificates.ts';
 import { lookup } from '../../runtime/name-lookups.ts';
 import type { Clock } from '../../runtime/ports.ts';

@@ -18,7 +18,7 @@
 
 import { includes, requireDatabaseReader, rightOf } from '../../access/database-security.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';
 import type { RightsHolder } from '../../services/collaboration.ts';
 import type { Principal, Services } from '../../services/services.ts';

@@ -1,8 +1,8 @@
 /** The parameters of a list, from the URL and, for a POST, from its body. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { withPlainNumbers } from '../../document/json/exact-number.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
 import { asObject, member, short, shortBeside } from '../input/json-guard.ts';

@@ -1,7 +1,7 @@
 /** Sends answers: whole ones in a single write, errors in CouchDB's shape. streamed-answer.ts sends longer ones. */
 
 import { gzip } from 'node:zlib';
-import { failure, TercetError, type WriteOutcome } from '../../errors.ts';
+import { failure, TercetError, type WriteOutcome } from '../../errors/errors.ts';
 import { hasBody, lingerThenCut } from './body.ts';
 import { corsHeaders } from './cors.ts';
 import { countDuration, countRefusal, countStatus } from './counters.ts';

@@ -1,9 +1,9 @@
 /** What a request of a user may store while users' databases have a size. The database counts; see size-limit.ts. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Room } from '../../database/admission/size-limit.ts';
 import type { Database } from '../../database/database.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Exchange } from './exchange.ts';
 
 /** The room for the contents of a request. Undefined: they may have any size. @throws TercetError `forbidden` */

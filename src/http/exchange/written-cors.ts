@@ -1,7 +1,7 @@
 /** Allowed origins and other CORS settings that admins write over HTTP, under CouchDB's names. */
 
-import { OptionsError, originOf } from '../../config.ts';
-import { TercetError } from '../../errors.ts';
+import { OptionsError, originOf } from '../../config/config.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { CorsSettings, SettingSections } from '../../services/services.ts';
 import { corsSettings } from './cors.ts';
 

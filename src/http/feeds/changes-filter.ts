@@ -1,12 +1,12 @@
 /** The `filter` of a changes feed, in CouchDB's words. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { functionRequest } from '../../database/feed/function-request.ts';
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';
 import type { FieldPaths } from '../../selectors/selector-work.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';

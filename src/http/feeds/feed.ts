@@ -10,8 +10,8 @@
  */
 
 import { afterToken } from '../../access/token-end.ts';
-import { limits } from '../../config.ts';
-import { failure } from '../../errors.ts';
+import { limits } from '../../config/config.ts';
+import { failure } from '../../errors/errors.ts';
 import { inNextSlice } from '../../runtime/time-slices.ts';
 import { clientGone, type Exchange } from '../exchange/exchange.ts';
 import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';

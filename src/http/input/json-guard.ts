@@ -1,13 +1,13 @@
 /** Parses JSON from requests. An error names the cause and the place, in CouchDB's shape. */
 
 import { isUtf8 } from 'node:buffer';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { isLong } from '../../document/json/canonical-json.ts';
 import { JsonFault } from '../../document/json/json-reader.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import { isJsonObject, namesInOrder } from '../../document/json/json-values.ts';
 import { decodeParts, EncodingFault, isWide, otherEncoding } from '../../document/text/text-encoding.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { joinInTurns } from '../../runtime/join-in-turns.ts';
 import { runInSlices, type Tenant } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';

@@ -3,8 +3,8 @@
  * Parameters that only make sense with an index are checked and then have no effect, or are refused with the cause.
  */
 
-import { limits } from '../../config.ts';
-import { failure } from '../../errors.ts';
+import { limits } from '../../config/config.ts';
+import { failure } from '../../errors/errors.ts';
 import { boundsIn, type IdRange, idRange } from './id-range.ts';
 import { count, flag, json, type Query } from './query.ts';
 

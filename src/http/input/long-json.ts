@@ -13,7 +13,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { JsonFault, setMember } from '../../document/json/json-reader.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';

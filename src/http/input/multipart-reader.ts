@@ -12,7 +12,7 @@
  * (a part is bytes), transfer encodings (HTTP has none inside parts).
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 
 const partHeadBytesMax = 16_384;
 const lineBreak = Buffer.from('\r\n');

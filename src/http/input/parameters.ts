@@ -1,6 +1,6 @@
 /** Settings that come as text in a URL's query, or as JSON values in a body. */
 
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
 import type { Query } from './query.ts';
 

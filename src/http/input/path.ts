@@ -5,7 +5,7 @@
  * is `%2B`. The name of a database may have a plus but no space, so there `+` stays a plus.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { decodeForm, decodePercent } from './query.ts';
 
 export interface Target {

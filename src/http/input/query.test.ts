@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import {
   count,
   decodePercent,

@@ -1,10 +1,10 @@
 /** Query parameters, from the URL or from a JSON body, with CouchDB's error messages. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { withPlainNumbers } from '../../document/json/exact-number.ts';
 import { JsonFault } from '../../document/json/json-reader.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 
 /** Every value as it would stand in a URL: JSON parameters as JSON text, all others as plain text. */
 export type Query = ReadonlyMap<string, string>;

@@ -1,10 +1,10 @@
 /** Reads the replication settings of a database from requests: `strategy`, and the settings of that strategy. */
 
+import { isPulled, type StrategyName, strategyNames } from '../../config/strategies.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import type { ConflictResolver } from '../../database/settings.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { JsonObject } from '../../services/services.ts';
-import { isPulled, type StrategyName, strategyNames } from '../../strategies.ts';
 import { ackNames, ackSettings, shownAckSettings } from './ack-parameters.ts';
 import { leaderlessNames, leaderlessSettings, shownLeaderlessSettings } from './leaderless-parameters.ts';
 import { oneOf, type Parameters } from './parameters.ts';

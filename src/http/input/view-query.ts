@@ -1,7 +1,7 @@
 /** Reads the parameters of a view, with CouchDB's messages for those that contradict each other. */
 
-import { limits } from '../../config.ts';
-import { failure } from '../../errors.ts';
+import { limits } from '../../config/config.ts';
+import { failure } from '../../errors/errors.ts';
 import { compareCollated } from '../../query/collation.ts';
 import { SortKeys } from '../../query/sort-key.ts';
 import type { IndexUpdate, RowQuery } from '../../services/indexes.ts';

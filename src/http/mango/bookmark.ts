@@ -3,7 +3,7 @@
  * was written or deleted in between.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { shown } from './request-members.ts';
 
 export interface Bookmark {

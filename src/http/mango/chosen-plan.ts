@@ -1,6 +1,6 @@
 /** Chooses the plan for a request from the indexes of its database, its bookmark and the index that it names. */
 
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { type FieldIndex, type IndexName, isNamed, type Plan } from '../../query/mango/planner.ts';
 import type { FindRequest } from './find-request.ts';
 

@@ -1,7 +1,7 @@
 /** `_explain`: shows how `_find` would answer, why other indexes were not chosen, and which index is missing. */
 
 import type { Database } from '../../database/database.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { isNamed, type Plan } from '../../query/mango/planner.ts';
 import type { Analysis } from '../../selectors/selector-work.ts';
 import type { Exchange } from '../exchange/exchange.ts';

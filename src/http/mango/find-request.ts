@@ -1,9 +1,9 @@
 /** The body of `_find` and `_explain`. Every member is checked before anything is read. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { IndexName } from '../../query/mango/planner.ts';
 import type { Order } from '../../selectors/selector-work.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';

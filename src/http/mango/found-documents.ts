@@ -5,7 +5,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { documentOfKey } from '../../query/mango/covering.ts';
 import type { Interval, Intervals } from '../../query/mango/intervals.ts';
 import type { KeyRange } from '../../query/mango/key-ranges.ts';

@@ -8,12 +8,12 @@
  * Stored documents have their members sorted by name, so the order of the fields is that in `options`.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { definedOrder } from '../../document/index-definition.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { FieldIndex } from '../../query/mango/planner.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';

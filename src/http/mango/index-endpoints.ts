@@ -1,7 +1,7 @@
 /** `/{db}/_index`: lists, creates and deletes indexes. Each is a part of a design document. */
 
 import { createHash } from 'node:crypto';
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
@@ -9,7 +9,7 @@ import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import { isJsonObject, type JsonObject, namesInOrder } from '../../document/json/json-values.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { normalSelector } from '../../query/mango/normal-selector.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { SharedSelector } from '../../selectors/shared-selector.ts';

@@ -1,9 +1,9 @@
 /** Reads members of a Mango request, and refuses wrong ones before any document is read. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import { isLong } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import { member } from '../input/json-guard.ts';
 
 const shownLengthMax = 200;

@@ -9,7 +9,7 @@
  * memories: one for the bytes as they arrive, and one for the values that the parser makes of them.
  */
 
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 
 /** Smaller bodies are not counted: most requests are so small, and the buffers of their sockets hold as much anyway. */

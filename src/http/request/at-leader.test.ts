@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { goToLeader } from './at-leader.ts';

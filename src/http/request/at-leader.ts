@@ -2,8 +2,8 @@
  * Requests that the leader has to answer or to confirm: takes them there, waits for a leader, and explains why there is none.
  */
 
-import { leaderWaitMs } from '../../config.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { leaderWaitMs } from '../../config/config.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderServices } from '../../services/services.ts';
 import { hasLongBody, heldBytesMax, holdBody, isReadOnce } from '../exchange/body.ts';

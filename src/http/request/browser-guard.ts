@@ -15,7 +15,7 @@
  * they are trusted. Clients that are no browsers send no `Origin`, and these rules do not affect them.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { connectionOf } from '../exchange/client-connection.ts';
 import { allowanceOf } from '../exchange/cors.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -4,7 +4,7 @@
  */
 
 import { includes, rightOf } from '../../access/database-security.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { readBarrier } from './at-leader.ts';
 import { writesLocalDocument } from './gate.ts';

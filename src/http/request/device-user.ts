@@ -1,4 +1,4 @@
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 
 /**

@@ -15,7 +15,7 @@ import { metricsRole, settingsOpenSignUp, userIdPrefix } from '../../access/user
 import type { Database } from '../../database/database.ts';
 import { templatesDatabase } from '../../database/databases.ts';
 import { isClosedByRestore } from '../../database/unfinished-restores.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { Credentials, DocumentHooks, Principal } from '../../services/services.ts';
 import type { DatabaseAccess, Exchange } from '../exchange/exchange.ts';
 import { countingCookies, forwardedPrefix, isBehindTls, requireLoopbackHost } from './browser-guard.ts';

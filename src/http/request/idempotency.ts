@@ -10,7 +10,7 @@
  * a request makes other revisions, and is checked like any write.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 

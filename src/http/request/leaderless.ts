@@ -14,7 +14,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { QuorumReceipt, QuorumWish } from '../../database/writing/writes.ts';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Mark } from '../../replication/session-marks.ts';
 import type {
   LeaderlessPlace,

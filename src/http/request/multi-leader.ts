@@ -1,6 +1,6 @@
 /** Prepares a request to a multi-leader database: a write needs another node that will copy it. */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { type DatabaseAccess, type Exchange, noTerms, type Terms } from '../exchange/exchange.ts';
 

@@ -1,6 +1,6 @@
 /** Gives a request that stays open its grant, and ends the request with it. The rules and their numbers are in exchange/grants.ts. */
 
-import type { TercetError } from '../../errors.ts';
+import type { TercetError } from '../../errors/errors.ts';
 import type { RightsHolder } from '../../services/collaboration.ts';
 import type { Principal } from '../../services/services.ts';
 import { hasBody } from '../exchange/body.ts';

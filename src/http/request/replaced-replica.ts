@@ -7,8 +7,8 @@
  * sends it back (settling.ts): its own answer could show revisions and a feed that the client's node does not have.
  */
 
-import { leaderWaitMs } from '../../config.ts';
-import { TercetError } from '../../errors.ts';
+import { leaderWaitMs } from '../../config/config.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { within } from '../../runtime/within.ts';
 import { isReadOnce } from '../exchange/body.ts';
 import { type Exchange, noTerms } from '../exchange/exchange.ts';

@@ -5,7 +5,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase } from '../../database/databases.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { ClusterServices, Principal } from '../../services/services.ts';
 import { tooManyConnections } from '../exchange/connection-shares.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { formatMarks, type Mark, parseMarks, type SentMarks } from '../../replication/session-marks.ts';
 import type { Sessions } from '../../services/sessions.ts';
 import type { DatabaseAccess, Exchange, Settled, Terms } from '../exchange/exchange.ts';

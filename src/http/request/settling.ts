@@ -6,12 +6,12 @@
  * Each step returns the {@link Terms} for the handler, or reports that another node has answered.
  */
 
+import { isLogged, type StrategyName, strategyNames } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { switched } from '../../database/gate.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { Use } from '../../replication/wholeness.ts';
 import type { ClusterServices } from '../../services/services.ts';
-import { isLogged, type StrategyName, strategyNames } from '../../strategies.ts';
 import {
   type DatabaseAccess,
   type Exchange,

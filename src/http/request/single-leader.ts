@@ -9,10 +9,10 @@
  */
 
 import { formatOnBehalfOf } from '../../access/on-behalf-of.ts';
-import { leaderWaitMs } from '../../config.ts';
+import { leaderWaitMs } from '../../config/config.ts';
 import { lateHeader } from '../../database/writing/late-revision.ts';
 import type { WriteReceipt } from '../../database/writing/writes.ts';
-import { failure, type Subcode, TercetError } from '../../errors.ts';
+import { failure, type Subcode, TercetError } from '../../errors/errors.ts';
 import { later } from '../../replication/position.ts';
 import type { GroupPosition, LeaderServices } from '../../services/services.ts';
 import {

@@ -9,7 +9,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { isSwitched } from '../../database/gate.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import { hasLongBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';

@@ -1,6 +1,6 @@
 /** `Tercet-Trace: on`: begins the trace of a write, and notes the steps that go over HTTP. */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { accessOf } from './settling.ts';
 

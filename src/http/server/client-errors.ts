@@ -4,7 +4,7 @@
  */
 
 import type { Duplex } from 'node:stream';
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { Shared } from '../exchange/exchange.ts';
 import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';

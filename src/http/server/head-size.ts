@@ -4,7 +4,7 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { forwardedHeader } from '../exchange/exchange.ts';
 
 /** Room for the headers that forwarding adds. */

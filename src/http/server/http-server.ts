@@ -7,7 +7,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Server as Listener, Socket } from 'node:net';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { expectConnections, inNextSlice, isOverdue } from '../../runtime/time-slices.ts';
 import type { AcceptPeer } from '../../services/services.ts';
 import {

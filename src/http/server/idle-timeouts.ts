@@ -3,7 +3,7 @@
  * {@link keepAliveMs}. Node does this only for a server that has a port of its own. One timer serves all connections.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { ClientConnection } from '../exchange/client-connection.ts';

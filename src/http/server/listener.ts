@@ -9,7 +9,7 @@
 
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
 import { endWith } from './client-errors.ts';

@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { DesignIndexes, IndexDefinition, IndexReduce } from '../../services/indexes.ts';
 import { member } from '../input/json-guard.ts';

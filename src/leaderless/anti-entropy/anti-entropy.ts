@@ -6,7 +6,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { noDatabase, TercetError } from '../../errors.ts';
+import { noDatabase, TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';

@@ -6,7 +6,7 @@
 import { committedOf } from '../../database/leaderless/leaderless.ts';
 import { type WholeRevision, wholeDocument } from '../../database/reading/whole-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { assert, TercetError } from '../../errors.ts';
+import { assert, TercetError } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';

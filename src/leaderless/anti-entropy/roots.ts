@@ -8,7 +8,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { treeIsBeingBuilt } from '../../database/leaderless/leaderless.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { messages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';

@@ -27,7 +27,7 @@
  */
 
 import type { Digest } from '../../document/graph/revision.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import {
   type BucketDifferences,
   type BucketEntry,

@@ -21,7 +21,7 @@
  * that it adds or removes.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { type BatchLimits, batchBytesMax, batchLength } from './batches.ts';
 
 /** The properties of a hint that the book counts. */

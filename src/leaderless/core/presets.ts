@@ -11,7 +11,7 @@
  * on stand-ins count for W; where it is strict they never do.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { majorityOf } from '../../replication/quorum.ts';
 import type { LeaderlessPreset, LeaderlessSettings } from './leaderless-settings.ts';
 

@@ -9,7 +9,7 @@
 
 import { committedOf } from '../../database/leaderless/leaderless.ts';
 import { type WholeRevision, wholeDocument } from '../../database/reading/whole-documents.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';

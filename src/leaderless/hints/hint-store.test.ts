@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';

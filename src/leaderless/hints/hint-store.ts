@@ -14,7 +14,7 @@
  * Left out: the limit in bytes, the times of deliveries and the back-off. The core (leaderless/core/hints.ts) decides those.
  */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { hintKey, hintKeyParts, hintsOf, hintsRange, keyName } from '../../store/keys.ts';
 import type { Entry, Operation, Store } from '../../store/store.ts';

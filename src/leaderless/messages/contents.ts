@@ -7,7 +7,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';

@@ -6,7 +6,7 @@ import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { applyTogether } from '../../database/writing/apply.ts';
 import { inTurns } from '../../database/writing/turn-cost.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';

@@ -3,7 +3,7 @@
  * the first writes and reads can reach them before it. Such an owner waits for the cluster's log before it answers.
  */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { within } from '../../runtime/within.ts';
 import type { ClusterServices } from '../../services/services.ts';

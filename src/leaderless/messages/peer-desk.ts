@@ -3,7 +3,7 @@
 import type { Database } from '../../database/database.ts';
 import { treeIsBeingBuilt } from '../../database/leaderless/leaderless.ts';
 import { purgeInTurn } from '../../database/writing/local-writes.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { Answering, Inbox, PeerRequest } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';

@@ -13,7 +13,7 @@ import type { Turn } from '../../database/writing/turn.ts';
 import { inTurns } from '../../database/writing/turn-cost.ts';
 import { revisionOf } from '../../document/graph/revision.ts';
 import { nodeOf } from '../../document/graph/revision-graph.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
 import {
   type DocumentName,

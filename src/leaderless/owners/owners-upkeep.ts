@@ -12,7 +12,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import type { Replication } from '../../database/model.ts';
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';

@@ -1,6 +1,6 @@
 /** The state of a leaderless database's replicas, as far as this node knows it. */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { FillProgress, ReplicaStatus } from '../../services/leaderless-services.ts';
 import type { ActiveTask } from '../../services/services.ts';

@@ -4,7 +4,7 @@ import { committedOf } from '../../database/leaderless/leaderless.ts';
 import { type DocumentReader, joinedReader, readerOf } from '../../database/reading/joined-reads.ts';
 import { shownLeaves, type WholeRevision } from '../../database/reading/whole-documents.ts';
 import { missing } from '../../document/graph/revision-path.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';
 import { graphOfHeld } from '../core/held-revisions.ts';
 import type { Steps } from '../core/steps.ts';

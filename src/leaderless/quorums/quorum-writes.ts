@@ -25,7 +25,7 @@ import { type ApplySettings, applyEdits, applyTogether } from '../../database/wr
 import { isDesignId, type Turn } from '../../database/writing/turn.ts';
 import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../../database/writing/writes.ts';
 import { notAfterNow } from '../../document/stamp.ts';
-import { failure, noDatabase, TercetError } from '../../errors.ts';
+import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { settingsOfRequest } from '../core/presets.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';

@@ -1,6 +1,6 @@
 /** How far this node has applied the log of a group. The work on entries runs one piece after the other. */
 
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { appliedKeyOf } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import type { CommittedEntry } from '../group/group.ts';

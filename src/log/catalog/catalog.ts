@@ -13,6 +13,7 @@
  * entries change nothing the second time.
  */
 
+import { isLogged, isPulled } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import {
   type CreateOptions,
@@ -22,9 +23,8 @@ import {
 } from '../../database/databases.ts';
 import type { Replication, ReplicationChoice } from '../../database/model.ts';
 import { adminsOnly } from '../../database/settings.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { Store } from '../../store/store.ts';
-import { isLogged, isPulled } from '../../strategies.ts';
 import type { CommittedEntry } from '../group/group.ts';
 import { clusterGroup } from '../group/kinds.ts';
 import type { LogPosition } from '../group/raft/entry.ts';

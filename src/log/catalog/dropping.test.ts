@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { bodyValue, write } from '../../../test/support/memory-database.ts';
 import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
 import { transfer } from '../../../test/support/state-transfer.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { CommittedEntry } from '../group/group.ts';
 import { type Command, encodeCommand } from './commands.ts';

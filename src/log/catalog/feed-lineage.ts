@@ -11,10 +11,10 @@
  * for.
  */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import type { Store } from '../../store/store.ts';
-import { isLogged } from '../../strategies.ts';
 import type { LogPosition } from '../group/raft/entry.ts';
 import type { DatabaseRef } from './commands.ts';
 import { identityOf } from './replication-choice.ts';

@@ -1,8 +1,8 @@
 /** The incarnation of a replica. replication-choice.ts explains why replicas of one database may have different ones. */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import { digest128 } from '../../runtime/digest.ts';
-import { isLogged } from '../../strategies.ts';
 
 const incarnationLength = 16;
 

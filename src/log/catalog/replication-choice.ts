@@ -10,12 +10,12 @@
  * would skip changes. All nodes know such a database by its identity.
  */
 
+import { isLogged, isPulled } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ReplicaOwner, Replication, ReplicationChoice } from '../../database/model.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import type { OwnerReplacement } from '../../services/services.ts';
-import { isLogged, isPulled } from '../../strategies.ts';
 import type { MemberStatus } from '../group/group.ts';
 import { diskOf } from '../group/node-id.ts';
 import type { DatabaseRef } from './commands.ts';

@@ -17,10 +17,10 @@ import {
 } from '../../../test/support/memory-database.ts';
 import type { TestReplica } from '../../../test/support/scripted-log.ts';
 import { transfer } from '../../../test/support/state-transfer.ts';
+import { isLogged } from '../../config/strategies.ts';
 import type { ReplicationChoice } from '../../database/model.ts';
 import { DatabaseKeys, databaseRange, suffixOf } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { isLogged } from '../../strategies.ts';
 import type { CommittedEntry } from '../group/group.ts';
 import { asIndex, asTerm } from '../group/raft/entry.ts';
 import { Catalog } from './catalog.ts';

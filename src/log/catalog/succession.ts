@@ -14,6 +14,7 @@
  * An old replica that does not stay, and may have writes that the base never got, is set aside and moves in.
  */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Databases, PlacedDatabase } from '../../database/databases.ts';
 import { continueFeed } from '../../database/feed/feed-past.ts';
 import { switched } from '../../database/gate.ts';
@@ -26,7 +27,6 @@ import { successionOf } from '../../replication/succession.ts';
 import { isHolder, type Succeed } from '../../replication/switch-state.ts';
 import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
-import { isLogged } from '../../strategies.ts';
 import type { Catalog } from './catalog.ts';
 import type { DatabaseRef } from './commands.ts';
 import { originOf } from './feed-lineage.ts';

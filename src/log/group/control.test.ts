@@ -12,7 +12,7 @@ import {
   write,
 } from '../../../test/support/group-members.ts';
 import { until } from '../../../test/support/peer-nodes.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { GarbageError, joined } from '../../peers/peer-frames.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { encodeLetter } from './codec.ts';

@@ -9,7 +9,7 @@
  * committed entries. The same is true if the lost entry may have begun an epoch or changed the membership.
  */
 
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Entry as StoredPair } from '../../store/store.ts';
 import { entryIn, type ReadLog, readLog } from './driver-log.ts';
 import type { Entry, LogPosition, StatePoint } from './raft/entry.ts';

@@ -15,7 +15,7 @@
  * Left out: the applied state. The state machine keeps it under keys of its own, with the index it reaches.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { readU48, writeU48 } from '../../store/keys.ts';
 import { isLong } from '../../store/long-values.ts';

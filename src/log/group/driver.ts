@@ -15,7 +15,7 @@
  * Left out: the meaning of a write, an entry or a notice. driver-log.ts makes the bytes for the disk.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { Core, CoreEffect, CoreEvent, NodeId } from '../../replication/strategy.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 

@@ -6,7 +6,7 @@
  * Callers and listeners hold on to this object and not to a replica, so they outlive all replicas.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { later } from '../../replication/position.ts';
 import type { NodeId } from '../../replication/strategy.ts';

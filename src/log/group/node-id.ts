@@ -6,7 +6,7 @@
  * A wiped disk gets another uuid. So a node that comes back under the same name cannot vote as the member that it was.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 
 /** Hex digits of the disk's uuid that are part of an id. */

@@ -13,7 +13,7 @@
  * is asked for again, and the age of the data is unknown.
  */
 
-import { failure, type TercetError } from '../../errors.ts';
+import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Timers } from '../../runtime/timers.ts';
 import { atTurnEnd } from '../../runtime/turn-end.ts';

@@ -10,7 +10,7 @@
  * its own (`broken`). After a refusal nobody knows what the disk holds, so the next life reads it again.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import type { Operation, Store, StoreHealth } from '../../store/store.ts';

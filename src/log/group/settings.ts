@@ -1,6 +1,6 @@
 /** The time limits of a group, and how much of its log it keeps. */
 
-import { leaderWaitMs } from '../../config.ts';
+import { leaderWaitMs } from '../../config/config.ts';
 import { diskSilentMsMax } from '../../store/disk-watch.ts';
 import { type RaftOptions, raftDefaults } from './raft/state.ts';
 

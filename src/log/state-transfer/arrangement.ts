@@ -1,10 +1,10 @@
 /** Decides which databases take the place of those that are here, when a fetched state of the cluster's group arrives. */
 
+import { isLogged } from '../../config/strategies.ts';
 import type { Databases, PlacedDatabase } from '../../database/databases.ts';
 import type { Log } from '../../runtime/log.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
-import { isLogged } from '../../strategies.ts';
 import type { Catalog } from '../catalog/catalog.ts';
 import { originOf } from '../catalog/feed-lineage.ts';
 import { commonEnd, type FormerLog, formerLogOperations } from '../catalog/former-log.ts';

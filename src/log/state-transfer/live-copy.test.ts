@@ -9,7 +9,7 @@ import {
   readerOf,
 } from '../../../test/support/live-copy-nodes.ts';
 import { openTestDatabases, write } from '../../../test/support/memory-database.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { databaseNumberOf, databaseRange, keyName, suffixOf } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Store } from '../../store/store.ts';

@@ -1,6 +1,6 @@
 /** Reads the records of a replica at another node, and then its batches: the other end of live-source.ts. */
 
-import { failure, TercetError } from '../../errors.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { jsonBytes } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';

@@ -17,7 +17,7 @@ import {
 import { recordsOf, transfer } from '../../../test/support/state-transfer.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { databaseRange, keyKinds, kindOf } from '../../store/keys.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
 

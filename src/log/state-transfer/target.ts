@@ -15,7 +15,7 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { jsonBytes } from '../../peers/peer-json.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';

@@ -2,7 +2,7 @@
 
 import type { AckSettings } from '../../database/model.ts';
 import type { WriteOptions } from '../../database/writing/writes.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { Room } from '../../runtime/room.ts';
 import { type Command, encodeCommandInTurns } from '../catalog/commands.ts';

@@ -16,7 +16,7 @@ import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { AckWish, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
-import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors.ts';
+import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { GarbageError } from '../../peers/peer-frames.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';

@@ -9,7 +9,7 @@
 
 import type { AckSettings, ReplicationChoice } from '../../database/model.ts';
 import type { AckWish } from '../../database/writing/writes.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { MemberStatus } from '../group/group.ts';
 
 type Members = readonly Pick<MemberStatus, 'kind'>[];

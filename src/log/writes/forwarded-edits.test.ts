@@ -10,7 +10,7 @@ import {
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import {

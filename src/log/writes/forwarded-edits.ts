@@ -17,7 +17,7 @@ import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { AckSettings, Author, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
-import { assert, failure, TercetError } from '../../errors.ts';
+import { assert, failure, TercetError } from '../../errors/errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { GarbageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';

@@ -6,7 +6,7 @@
  */
 
 import { isDesignId } from '../../database/writing/turn.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 
 export class IdLocks {
   /** For each id, a promise that resolves when its holder and all that wait for it are done. */

@@ -6,7 +6,7 @@ import { type Digest, digestOf, generationOf, type Revision } from '../../docume
 import { nodeOf } from '../../document/graph/revision-graph.ts';
 import { pathOf } from '../../document/graph/revision-path.ts';
 import { derivedTombstone, hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { LoggedRevision } from '../catalog/commands.ts';
 
 /**

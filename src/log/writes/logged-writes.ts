@@ -38,7 +38,7 @@ import type { Turn } from '../../database/writing/turn.ts';
 import { whileRoom } from '../../database/writing/turn-cost.ts';
 import type { LocalWrite, WriteOptions, Writes } from '../../database/writing/writes.ts';
 import { recentGenerations } from '../../document/graph/old-branches.ts';
-import { failure, onceBegun, TercetError } from '../../errors.ts';
+import { failure, onceBegun, TercetError } from '../../errors/errors.ts';
 import { lockedIds } from '../../replication/transaction.ts';
 import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
 import type { Command, DatabaseRef, LoggedRevision } from '../catalog/commands.ts';

@@ -1,6 +1,6 @@
 /** The attempts of a replication: how one begins, where it resumes, and what follows when it fails. */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { compareCheckpoints, sharedHistory } from './checkpoint.ts';
 import type { Effect, ReplicatorEvent, ReplicatorState, Run } from './replicator-model.ts';
 

@@ -29,7 +29,7 @@
  * counts them.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { Checkpoint, HistoryEntry } from './checkpoint.ts';
 import { makeCheckpoint } from './checkpoint.ts';
 import { beginAttempt, giveUpAttempt, resume, runOf } from './replicator-attempt.ts';

@@ -9,7 +9,7 @@
  * 2. `committed` moves only over a batch that is committed here, so the replica has everything up to it.
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import type { Position } from '../../replication/position.ts';
 import type { Batch, BatchKind, DatabaseNews, Reach, StreamCheckpoint, Tally } from './stream-model.ts';
 

@@ -19,7 +19,7 @@
  * Left out: the places of one database (stream-copy.ts), the source's end (changed-databases.ts), and revisions (../stream/).
  */
 
-import { assert } from '../../errors.ts';
+import { assert } from '../../errors/errors.ts';
 import { Copy, emptyTally, type HeldBatch } from './stream-copy.ts';
 import type {
   Batch,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Topology } from '../../config.ts';
+import type { Topology } from '../../config/config.ts';
 import { type RegionInTouch, Sources } from './topology.ts';
 
 const patienceMs = 10_000;

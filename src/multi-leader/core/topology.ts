@@ -15,7 +15,7 @@
  * copy from one, and that one copies from all.
  */
 
-import type { Topology } from '../../config.ts';
+import type { Topology } from '../../config/config.ts';
 
 const unclearMsMax = 10_000;
 

@@ -12,7 +12,7 @@
 import type { Database } from '../../database/database.ts';
 import { decodeLocal, isLaterLocal, revisionBefore } from '../../database/local-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import type { LiveRecord } from '../../log/state-transfer/live-codec.ts';
 import { LiveReader, type LiveReaderContext } from '../../log/state-transfer/live-reader.ts';
 import type { Position } from '../../replication/position.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Topology } from '../../config.ts';
+import type { Topology } from '../../config/config.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { RegionStanding } from '../core/regions.ts';
 import { RegionLinks } from './region-links.ts';

@@ -3,7 +3,7 @@
  * node that is a region of its own counts as one.
  */
 
-import type { Peer, Topology } from '../../config.ts';
+import type { Peer, Topology } from '../../config/config.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { ClusterMember } from '../../services/services.ts';

@@ -8,9 +8,10 @@
  * One batch changes all replicas. Readers of their feeds begin again after it, because the replicas then count differently.
  */
 
+import { isPulled } from '../../config/strategies.ts';
 import type { Databases, PlacedDatabase } from '../../database/databases.ts';
 import type { Replication } from '../../database/model.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { AppliedLog } from '../../log/catalog/applied-log.ts';
 import type { Catalog } from '../../log/catalog/catalog.ts';
 import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
@@ -27,7 +28,6 @@ import type { Arrangement, Arrival, ArrivedDatabase } from '../../log/state-tran
 import type { Random } from '../../runtime/ports.ts';
 import { appliedKeyOf, DatabaseKeys, groupKey, keyKinds, regionKey } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
-import { isPulled } from '../../strategies.ts';
 import { RegionContent } from './region-content.ts';
 import { type RegionRecord, regionOperation } from './region-record.ts';
 

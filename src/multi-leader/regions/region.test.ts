@@ -5,7 +5,7 @@ import { arrival, bodyValue, openTestDatabases, write } from '../../../test/supp
 import { openRegionNode, type RegionNode } from '../../../test/support/region-nodes.ts';
 import { HeldTime } from '../../../test/whole-nodes/machines/held-time.ts';
 import { changeSettingsInTurn } from '../../database/writing/local-writes.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import { logRange } from '../../log/group/driver-log.ts';
 import { writeGroup } from '../../log/group/founding.ts';
 import { regionGroup } from '../../log/group/kinds.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { chapterAt } from '../../replication/chapters.ts';
 import { formatPosition, namedPositions, parsePosition } from '../../replication/position.ts';
 import { parseCheckpoint } from '../core/checkpoint.ts';

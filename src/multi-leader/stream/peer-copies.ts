@@ -1,6 +1,6 @@
 /** Reads documents that this node's disk damaged from a peer, with all leaves and the contents of their attachments. */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, ReplicatedRevision } from '../../database/model.ts';
 import type { AttachmentStub } from '../../document/document.ts';

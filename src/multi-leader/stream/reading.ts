@@ -6,7 +6,7 @@ import type { OpenOptions } from '../../database/reading/reads.ts';
 import { type WholeRevision, wholeRevision } from '../../database/reading/whole-documents.ts';
 import { generationOf } from '../../document/graph/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
-import { assert, TercetError } from '../../errors.ts';
+import { assert, TercetError } from '../../errors/errors.ts';
 import { formatPosition, type Position, parsePosition } from '../../replication/position.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';

@@ -2,7 +2,7 @@
 
 import { setMaxListeners } from 'node:events';
 import type { Database } from '../../database/database.ts';
-import { assert, TercetError } from '../../errors.ts';
+import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';

@@ -3,7 +3,7 @@
  * of design documents are not asked, because they have decided where the revisions were first written.
  */
 
-import { limits } from '../../config.ts';
+import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { isNestedDeeper } from '../../document/json/nesting.ts';

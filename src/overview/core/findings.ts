@@ -3,8 +3,8 @@
  * before the majority that they cost. sentences.ts has the words.
  */
 
-import { diskCodeInWords } from '../../error-words.ts';
-import type { DiskCode } from '../../errors.ts';
+import { diskCodeInWords } from '../../errors/error-messages.ts';
+import type { DiskCode } from '../../errors/errors.ts';
 import type { Need, OverviewNode, SomeDatabases } from './overview.ts';
 import type { Shortfalls } from './shortfalls.ts';
 import { type AnsweringNode, namesOf, type Situation, unmetNeeds, writersIn } from './situation.ts';

@@ -1,6 +1,6 @@
 /** The answer of `GET /_cluster/overview`: all nodes, as far as the asked one reaches them. */
 
-import type { StrategyName } from '../../strategies.ts';
+import type { StrategyName } from '../../config/strategies.ts';
 import type { ClusterEvent } from './events.ts';
 import type { ShownCluster } from './status-answers.ts';
 

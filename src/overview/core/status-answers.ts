@@ -1,6 +1,6 @@
 /** The status that each node tells, and whether that is well. */
 
-import type { DiskCode } from '../../errors.ts';
+import type { DiskCode } from '../../errors/errors.ts';
 
 /** The answer of `GET /_cluster`. */
 export interface ShownCluster {

@@ -7,7 +7,7 @@
  */
 
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 
 /** Pairs of operators that are each other's negation if the field exists. */
 const opposites: Readonly<Record<string, string>> = {

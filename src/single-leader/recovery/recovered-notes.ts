@@ -11,7 +11,7 @@
 
 import type { Database } from '../../database/database.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
-import { TercetError } from '../../errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
 
 export interface Noted {

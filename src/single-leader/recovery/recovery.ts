@@ -15,7 +15,7 @@
  * their reads are not checked against the present documents, so they stay on this node, with the revisions made from them.
  */
 
-import { failure } from '../../errors.ts';
+import { failure } from '../../errors/errors.ts';
 import {
   type Command,
   type DatabaseRef,

@@ -1,8 +1,8 @@
 /** The questions that the cluster's leader asks during a switch, how a node stands, and what holds a switch up. */
 
+import { sizeInWords } from '../../../errors/format-size.ts';
 import type { Position } from '../../../replication/position.ts';
 import { isHolder, type Placement } from '../../../replication/switch-state.ts';
-import { sizeInWords } from '../../../size-in-words.ts';
 
 /**
  * A node answers each question with its standing, once it has done what the question says. It gives no answer to a question

@@ -6,7 +6,7 @@
  * If the entry of an epoch is truncated, the epoch disappears, like every other fact of the log.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { Entry, Epoch, LogIndex } from './entry.ts';
 
 export function epochsIn(entries: readonly Entry[]): Epoch[] {

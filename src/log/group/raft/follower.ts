@@ -13,7 +13,7 @@
  * becomes another kind of member also fetches it, because it has no earlier documents.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
 import type { Entry, LogIndex, LogPosition, Membership, StatePoint } from './entry.ts';
 import { asIndex, lesser, plus } from './entry.ts';

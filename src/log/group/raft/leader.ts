@@ -11,7 +11,7 @@
  * theirs (thesis §10.2.1).
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import { majorityOf, reachedBy } from '../../../replication/quorum.ts';
 import { settleAcks } from './acknowledging.ts';
 import type { LogIndex } from './entry.ts';

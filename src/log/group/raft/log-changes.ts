@@ -3,7 +3,7 @@
  * for the disk, always match it.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { Entry, EntryBody, LogIndex, LogPosition, Membership, StatePoint } from './entry.ts';
 import { plus } from './entry.ts';
 import { epochsIn, epochsThrough } from './epochs.ts';

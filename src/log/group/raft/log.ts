@@ -12,7 +12,7 @@
  * 2. `start.index <= persisted <= last index`.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { Entry, LogIndex, LogPosition, Term } from './entry.ts';
 import { lesser, plus } from './entry.ts';
 

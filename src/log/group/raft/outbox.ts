@@ -12,7 +12,7 @@
  * 2. `persisted <= issued`, and every held message waits for a ticket in between.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
 import type { Entry, LogIndex, StatePoint } from './entry.ts';
 import type { LogWrite, RaftEffect, RaftNotice } from './events.ts';

@@ -13,7 +13,7 @@
  * 2. In `replicate` at most `inflightAppendsMax` appends are on their way; elsewhere at most one.
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { LogIndex } from './entry.ts';
 import { asIndex, greater, plus } from './entry.ts';
 import type { RaftOptions } from './state.ts';

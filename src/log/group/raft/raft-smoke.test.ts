@@ -19,7 +19,7 @@ import {
   restart,
   tick,
 } from '../../../../test/support/raft-cores.ts';
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
 import type { Entry, LogIndex, LogPosition } from './entry.ts';
 import { asIndex } from './entry.ts';

@@ -27,7 +27,7 @@
  * 6. No message that promises durability is sent before its write is durable (outbox.ts).
  */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { Core, NodeId, Tick } from '../../../replication/strategy.ts';
 import { settleLeftOpen } from './acknowledging.ts';
 import {

@@ -1,6 +1,6 @@
 /** The parts that all roles share: terms, timers, leaving a role, and committing. */
 
-import { assert } from '../../../errors.ts';
+import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
 import { leaveOpen } from './acknowledging.ts';
 import type { LogIndex, Term } from './entry.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { OptionsError } from './config.ts';
+import { OptionsError } from '../config/config.ts';
 import { checkNodeVersion } from './version.ts';
 
 test('refuses a Node that is too old, and names the version that is needed', () => {

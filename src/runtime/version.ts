@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
-import { OptionsError } from './config.ts';
+import { OptionsError } from '../config/config.ts';
 
 const manifest = createRequire(import.meta.url)('tercet/package.json') as {
   readonly version: string;

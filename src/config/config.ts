@@ -5,7 +5,7 @@
  * for the command and for programs that embed a node.
  */
 
-import { unknownNameText } from './nearest-name.ts';
+import { unknownNameText } from '../errors/nearest-name.ts';
 import { type PerUserOptions, perUserSettings } from './per-user-settings.ts';
 
 export const limits = {
