@@ -33,7 +33,7 @@ import {
   type Stamp,
   type StampTime,
 } from '../../src/document/stamp.ts';
-import type { Checkpoint } from '../../src/multi-leader/core/checkpoint.ts';
+import type { Checkpoint } from '../../src/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 
 /** A revision as replicas tell it to each other. */

@@ -1,6 +1,6 @@
-/** The options of all replications here: as in src/multi-leader/scheduler.ts, with small batches and short pauses. */
+/** The options of all replications here: as in src/replicator/scheduler.ts, with small batches and short pauses. */
 
-import type { ReplicatorOptions } from '../../src/multi-leader/core/replicator-model.ts';
+import type { ReplicatorOptions } from '../../src/replicator/core/replicator-model.ts';
 
 export const replicatorOptions: ReplicatorOptions = {
   continuous: true,

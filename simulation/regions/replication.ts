@@ -1,13 +1,13 @@
-/** Drives a replication between two ends, as src/multi-leader/job.ts does: the core of production decides each step. */
+/** Drives a replication between two ends, as src/replicator/job.ts does: the core of production decides each step. */
 
-import type { Checkpoint } from '../../src/multi-leader/core/checkpoint.ts';
-import { createReplicator, step } from '../../src/multi-leader/core/replicator.ts';
+import type { Checkpoint } from '../../src/replicator/core/checkpoint.ts';
+import { createReplicator, step } from '../../src/replicator/core/replicator.ts';
 import type {
   Effect,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
-} from '../../src/multi-leader/core/replicator-model.ts';
+} from '../../src/replicator/core/replicator-model.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';

@@ -21,11 +21,11 @@ import type { Inbox } from '../peers/inbox.ts';
 import { messages } from '../peers/messages.ts';
 import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { WantedRevisions } from '../replicator/endpoint.ts';
+import { missingHere } from '../replicator/local-endpoint.ts';
 import type { RoamingClients } from '../services/services.ts';
 import type { Strategies } from '../services/strategy.ts';
-import type { WantedRevisions } from './endpoint.ts';
-import type { LinkedPeer } from './linked-peer.ts';
-import { missingHere } from './local-endpoint.ts';
+import type { LinkedPeer } from './links/linked-peer.ts';
 
 /** Longer than any healthy node of a region needs, and short enough for a client that waits. */
 const answerMsMax = 500;

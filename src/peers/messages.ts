@@ -76,7 +76,7 @@ export const messages = {
   /** A follower brings edits of multi-leader databases to the leader of its region. */
   regionEdits: { kind: 67, form: 'request', by: 'log/replicated-log.ts' },
   /** A question for the lasting replications that a node runs, or to try the ends of one that it would run. */
-  replications: { kind: 70, form: 'request', by: 'multi-leader/replications.ts' },
+  replications: { kind: 70, form: 'request', by: 'replicator/replications.ts' },
 
   /** Keystrokes and cursors in a document that people edit live at several nodes. */
   liveEditing: { kind: 72, form: 'request', by: 'collaborate/pages.ts' },

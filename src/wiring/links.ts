@@ -2,11 +2,11 @@
 
 import type { Addresses } from '../cluster/addresses.ts';
 import type { Databases } from '../database/databases.ts';
-import { CopiedDatabases } from '../multi-leader/copied-databases.ts';
 import { PeerLinks, type PeerLinksContext } from '../multi-leader/links/peer-links.ts';
 import type { Region } from '../multi-leader/regions/region.ts';
-import type { NodeReplications } from '../multi-leader/replications.ts';
+import { CopiedDatabases } from '../multi-leader/stream/copied-databases.ts';
 import { StreamSource, type StreamSourceContext } from '../multi-leader/stream/source.ts';
+import type { NodeReplications } from '../replicator/replications.ts';
 
 interface LinksContext
   extends Omit<PeerLinksContext, 'copied' | 'others' | 'scheduler'>,

@@ -1,8 +1,8 @@
 /** Documents of `_replicator` in a cluster: every node shows them, one runs each, and the next leader goes on. */
 
 import { expect, type TestContext, test, vi } from 'vitest';
-import { hasReached } from '../../src/multi-leader/sequences.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
+import { hasReached } from '../../src/replicator/sequences.ts';
 import { alone, create, inRegions, openNodes, timeout, until } from './linked-nodes.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 

@@ -5,14 +5,14 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Checkpoint, compareCheckpoints } from '../../src/multi-leader/core/checkpoint.ts';
-import { createReplicator, step } from '../../src/multi-leader/core/replicator.ts';
+import { type Checkpoint, compareCheckpoints } from '../../src/replicator/core/checkpoint.ts';
+import { createReplicator, step } from '../../src/replicator/core/replicator.ts';
 import type {
   Effect,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
-} from '../../src/multi-leader/core/replicator-model.ts';
+} from '../../src/replicator/core/replicator-model.ts';
 
 const baseOptions: ReplicatorOptions = {
   continuous: false,

@@ -1,13 +1,13 @@
 /** The replications of a node without a cluster, for tests. */
 
 import type { Databases } from '../../src/database/databases.ts';
+import { Inbox } from '../../src/peers/inbox.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
 import {
   createReplications,
   type NodeReplications,
   type ReplicationsOptions,
-} from '../../src/multi-leader/replications.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import { noPeers } from '../../src/peers/peer-transport.ts';
+} from '../../src/replicator/replications.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import type { ClusterStatus } from '../../src/services/services.ts';

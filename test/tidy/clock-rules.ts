@@ -53,7 +53,7 @@ const exceptions: readonly Exception[] = [
   {
     why: 'Only Node sees whether a socket makes progress inside a long write or a TLS handshake.',
     uses: {
-      'src/multi-leader/http-client.ts': ['timeout'],
+      'src/replicator/http-client.ts': ['timeout'],
       'src/http/server/listener.ts': ['handshakeTimeout'],
     },
   },

@@ -32,7 +32,7 @@ export const purity: Rule = {
     example('src/document/resolve.ts', 'export async function resolve() {}'),
     example('src/replication/quorum.ts', 'export const answers: Promise<void>[] = [];'),
     example('src/log/group/raft/raft.ts', 'export const now = () => Date.now();'),
-    example('src/multi-leader/core/replicator.ts', 'export const pick = () => Math.random();'),
+    example('src/replicator/core/replicator.ts', 'export const pick = () => Math.random();'),
     example('src/leaderless/core/hints.ts', 'setTimeout(() => 1, 10);'),
     example('src/document/resolve.ts', 'for await (const x of y) z(x);'),
     example('src/document/resolve.ts', "export const home = process.env['HOME'];"),

@@ -19,9 +19,9 @@ function findUpwardImports(file: SourceFile): Finding[] {
   if (allowed === undefined) return [{ line: 1, message: `folder src/${folder}/ has no row in layers.ts` }];
   return file.imports.flatMap(({ specifier, line }) => {
     const target = resolve(file, specifier);
-    if (target === undefined || everywhere.includes(target)) return [];
+    if (target === undefined) return [];
     const targetFolder = layerOf(target);
-    if (targetFolder !== undefined && (targetFolder === folder || allowed.includes(targetFolder))) return [];
+    if (targetFolder !== undefined && [folder, ...everywhere, ...allowed].includes(targetFolder)) return [];
     return [{ line, message: `${folder ?? 'src'} may not import ${target}` }];
   });
 }
@@ -39,7 +39,7 @@ export const importDirection: Rule = {
       "type Place = import('../../leaderless/core/placement.ts').Place;",
     ),
     example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
-    example('src/config/config.ts', "import { serve } from './cli/serve.ts';"),
+    example('src/config/config.ts', "import { serve } from '../cli/serve.ts';"),
     example('src/document/winner.ts', "import type { Services } from '../services/services.ts';"),
     example('src/store/keys.ts', "import { drive } from '../group/driver.ts';"),
     example('src/unheard-of/thing.ts', 'export const thing = 1;'),
@@ -47,7 +47,7 @@ export const importDirection: Rule = {
   allowed: [
     example('src/http/endpoints/database.ts', "import { Database } from '../../database/database.ts';"),
     example('src/leaderless/core/hints.ts', "import type { NodeId } from '../../replication/strategy.ts';"),
-    example('src/document/winner.ts', "import { failure } from '../errors.ts';"),
+    example('src/document/winner.ts', "import { failure } from '../errors/errors.ts';"),
     example('src/node.ts', "import { app } from './http/app.ts';"),
     example('src/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
   ],

@@ -1,17 +1,9 @@
 /**
- * Who may import whom in src/. A layer is a folder; it may import itself, the folders named here and the files that
+ * Who may import whom in src/. A layer is a folder; it may import itself, the folders named here and those that
  * everyone knows (`everywhere`). Lower layers come first. Each import that is named here exists: a new one is a decision.
  */
 
-export const everywhere: readonly string[] = [
-  'src/errors/errors.ts',
-  'src/errors/error-messages.ts',
-  'src/config/config.ts',
-  'src/errors/nearest-name.ts',
-  'src/errors/format-size.ts',
-  'src/config/strategies.ts',
-  'src/config/per-user-settings.ts',
-];
+export const everywhere: readonly string[] = ['errors', 'config'];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */
 export const wiring: readonly string[] = [
@@ -23,6 +15,8 @@ export const wiring: readonly string[] = [
 ];
 
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
+  errors: [],
+  config: [],
   document: [],
   replication: [],
   'leaderless/core': ['document', 'replication'],
@@ -208,8 +202,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   indexes: ['document', 'runtime', 'store', 'database', 'services', 'query', 'functions'],
   leaderless: ['document', 'leaderless/core', 'runtime', 'store', 'database', 'services', 'peers', 'cluster'],
-  'multi-leader/core': ['document', 'replication'],
-  'multi-leader': [
+  'multi-leader/core': ['replication'],
+  'replicator/core': ['document'],
+  replicator: [
     'document',
     'replication',
     'runtime',
@@ -218,8 +213,23 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'services',
     'peers',
     'selectors',
-    'multi-leader/core',
+    'replicator/core',
   ],
+  'multi-leader/stream': [
+    'document',
+    'replication',
+    'runtime',
+    'store',
+    'database',
+    'services',
+    'peers',
+    'cluster',
+    'multi-leader/core',
+    'replicator/core',
+    'replicator',
+  ],
+  'multi-leader/links': ['database', 'multi-leader/stream', 'replicator'],
+  'multi-leader': ['database', 'services', 'peers', 'replicator', 'multi-leader/links'],
   'cluster/wholeness': [
     'replication',
     'runtime',
@@ -258,8 +268,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log',
     'cluster',
     'multi-leader/core',
-    'multi-leader',
     'cluster/wholeness',
+    'replicator',
+    'multi-leader/links',
   ],
   'single-leader/recovery': [
     'document',
@@ -279,18 +290,6 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log',
     'cluster',
     'single-leader/recovery',
-  ],
-  'multi-leader/stream': [
-    'document',
-    'replication',
-    'runtime',
-    'store',
-    'database',
-    'services',
-    'peers',
-    'cluster',
-    'multi-leader/core',
-    'multi-leader',
   ],
   'device/core': ['document'],
   'device/text': ['document', 'client'],
@@ -316,10 +315,9 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'services',
     'log/state-transfer',
     'multi-leader/core',
-    'multi-leader',
     'multi-leader/stream',
+    'replicator',
   ],
-  'multi-leader/links': ['database', 'multi-leader', 'multi-leader/stream'],
   'per-user': ['runtime', 'database', 'services', 'access', 'peers', 'log/writes', 'cluster'],
   sharing: ['document', 'runtime', 'database', 'services', 'access', 'log/writes', 'cluster'],
   overview: ['overview/core', 'runtime', 'store', 'database', 'services', 'peers'],
@@ -346,6 +344,7 @@ export const pureFolders: readonly string[] = [
   'query',
   'replication',
   'log/group/raft',
+  'replicator/core',
   'multi-leader/core',
   'leaderless/core',
   'overview/core',

@@ -11,7 +11,8 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { Position } from '../../replication/position.ts';
-import type { Batch, BatchKind, DatabaseNews, Reach, StreamCheckpoint, Tally } from './stream-model.ts';
+import type { Tally } from '../../replication/stream-progress.ts';
+import type { Batch, BatchKind, DatabaseNews, Reach, StreamCheckpoint } from './stream-model.ts';
 
 export interface HeldBatch<Rows> {
   readonly batch: Batch<Rows>;

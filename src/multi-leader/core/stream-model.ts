@@ -4,6 +4,7 @@
  */
 
 import type { Position } from '../../replication/position.ts';
+import type { Tally } from '../../replication/stream-progress.ts';
 
 /** The stretch of a source's list of changed databases that a reader has been told; see changed-databases.ts. */
 export interface StreamPosition {
@@ -79,14 +80,6 @@ export interface BatchQuestion {
   readonly wantsBodies: boolean;
 }
 
-/** Numbers of revisions. */
-export interface Tally {
-  readonly checked: number;
-  readonly missing: number;
-  readonly written: number;
-  readonly passedOver: number;
-}
-
 export type StreamTimer = 'ask' | 'save' | 'retry';
 
 export type StreamEvent<Rows> =
@@ -148,18 +141,3 @@ export const streamPace: StreamPace = {
   saveMs: 5_000,
   retryMs: 1_000,
 };
-
-/** The state of copying one database, for people and for the removal of a node. */
-export interface CopyProgress {
-  /** Sequences of the source: received, committed here, and in the checkpoint. Undefined while the source has not confirmed them. */
-  readonly read: string | undefined;
-  readonly through: string | undefined;
-  readonly saved: string | undefined;
-  /** The changes that are not here yet, at most; undefined while that is not known. */
-  readonly pending: number | undefined;
-  /** How long ago everything was here, or the stream began; 0: everything is here. */
-  readonly lagMs: number;
-  readonly error: string | undefined;
-  /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
-  readonly tally: Tally;
-}

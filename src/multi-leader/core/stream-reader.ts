@@ -20,11 +20,11 @@
  */
 
 import { assert } from '../../errors/errors.ts';
+import type { CopyProgress, Tally } from '../../replication/stream-progress.ts';
 import { Copy, emptyTally, type HeldBatch } from './stream-copy.ts';
 import type {
   Batch,
   BatchKind,
-  CopyProgress,
   News,
   Reach,
   StreamCheckpoint,
@@ -33,7 +33,6 @@ import type {
   StreamPace,
   StreamPosition,
   StreamTimer,
-  Tally,
 } from './stream-model.ts';
 
 export interface StreamReaderOptions {

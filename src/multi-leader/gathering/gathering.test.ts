@@ -13,7 +13,7 @@ import {
 import { arrival, collect, collectChanges, write } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { CopiedDatabases } from '../copied-databases.ts';
+import { CopiedDatabases } from '../stream/copied-databases.ts';
 import { StreamSource } from '../stream/source.ts';
 import { BaseGathering } from './gathering.ts';
 

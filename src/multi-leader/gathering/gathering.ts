@@ -16,6 +16,7 @@ import { failure } from '../../errors/errors.ts';
 import type { LiveRecord } from '../../log/state-transfer/live-codec.ts';
 import { LiveReader, type LiveReaderContext } from '../../log/state-transfer/live-reader.ts';
 import type { Position } from '../../replication/position.ts';
+import type { Refusal } from '../../replicator/endpoint.ts';
 import { Follower } from '../../runtime/follower.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
@@ -23,7 +24,6 @@ import type { FeedSource, Gathering } from '../../services/switching.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import { textOf } from '../../store/keys.ts';
 import type { Reach } from '../core/stream-model.ts';
-import type { Refusal } from '../endpoint.ts';
 import { RemoteSource } from '../stream/remote-source.ts';
 import { writeBatch } from '../stream/writing.ts';
 

@@ -1,13 +1,13 @@
 /** The link to one peer: its stream, and the progress of that stream for people and for the removal of a node. */
 
 import type { Database } from '../../database/database.ts';
-import type { Refusal } from '../endpoint.ts';
-import { type StreamedDatabase, shownEnd } from '../job-views.ts';
-import { type LinkedPeer, linkNameOf, type PulledDatabase, pullFrom } from '../linked-peer.ts';
-import type { ReplicationRequest } from '../replication-request.ts';
-import type { ReplicationsOptions } from '../replications.ts';
-import { noteRefusal, type Refusals, type Scheduler } from '../scheduler.ts';
+import type { Refusal } from '../../replicator/endpoint.ts';
+import { type StreamedDatabase, shownEnd } from '../../replicator/job-views.ts';
+import type { ReplicationRequest } from '../../replicator/replication-request.ts';
+import type { ReplicationsOptions } from '../../replicator/replications.ts';
+import { noteRefusal, type Refusals, type Scheduler } from '../../replicator/scheduler.ts';
 import { Stream, type StreamContext } from '../stream/stream.ts';
+import { type LinkedPeer, linkNameOf, type PulledDatabase, pullFrom } from './linked-peer.ts';
 import { SecondLooks } from './second-look.ts';
 
 /** Lists for people show so many databases of a link that lack nothing. */

@@ -6,9 +6,9 @@
  * others copy from one of its nodes.
  */
 
-import type { StreamedDatabase } from '../job-views.ts';
-import type { LinkedPeer, PulledDatabase } from '../linked-peer.ts';
+import type { StreamedDatabase } from '../../replicator/job-views.ts';
 import { Link, type LinkContext } from './link.ts';
+import type { LinkedPeer, PulledDatabase } from './linked-peer.ts';
 import type { Shortage } from './second-look.ts';
 
 export interface PeerLinksContext extends Omit<LinkContext, 'heardElsewhere' | 'into' | 'peer'> {

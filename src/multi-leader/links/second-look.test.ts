@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { CopiedDatabases } from '../copied-databases.ts';
-import type { CopyProgress } from '../core/stream-model.ts';
+import type { CopyProgress } from '../../replication/stream-progress.ts';
+import { CopiedDatabases } from '../stream/copied-databases.ts';
 import type { ComparisonWatch } from '../stream/stream.ts';
 import { SecondLooks } from './second-look.ts';
 

@@ -1,14 +1,14 @@
 /**
  * Checks, before a peer leaves the cluster, whether this node now has the documents of that peer that it once skipped.
  *
- * The link to a peer skips a document that cannot be read there or written here (patience.ts), and does not return to
+ * The link to a peer skips a document that cannot be read there or written here (document-retries.ts), and does not return to
  * it. In the meantime the document may have arrived from another node, or the hindrance may be gone. So everything is
  * compared once more from the beginning, and missing documents are fetched. Documents that are still missing after that
  * would be lost with the peer.
  */
 
 import type { Database } from '../../database/database.ts';
-import type { Refusal } from '../endpoint.ts';
+import type { Refusal } from '../../replicator/endpoint.ts';
 import type { Stream, StreamContext } from '../stream/stream.ts';
 
 const shownMax = 3;

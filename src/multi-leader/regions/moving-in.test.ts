@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openTestDatabases, write } from '../../../test/support/memory-database.ts';
+import type { ReplicationRequest } from '../../replicator/replication-request.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import type { ReplicationRequest } from '../replication-request.ts';
 import { MovingIn } from './moving-in.ts';
 import { MovingReplicas } from './moving-replicas.ts';
 

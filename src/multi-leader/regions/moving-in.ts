@@ -7,13 +7,13 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
+import type { JobEnd } from '../../replicator/job.ts';
+import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
+import type { Scheduler } from '../../replicator/scheduler.ts';
 import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { sparingLog } from '../../runtime/sparing-log.ts';
-import type { JobEnd } from '../job.ts';
-import { type ReplicationRequest, replicationDefaults } from '../replication-request.ts';
-import type { Scheduler } from '../scheduler.ts';
 import type { MovingReplicas } from './moving-replicas.ts';
 
 const lookMs = 1_000;

@@ -9,7 +9,7 @@ import type { Clock } from '../../runtime/ports.ts';
 import type { ClusterMember } from '../../services/services.ts';
 import type { RegionStanding } from '../core/regions.ts';
 import { Sources } from '../core/topology.ts';
-import type { LinkedPeer } from '../linked-peer.ts';
+import type { LinkedPeer } from '../links/linked-peer.ts';
 
 /** How long a link stays that somebody asked for. */
 const wantedMs = 60_000;

@@ -34,7 +34,7 @@ import type {
   RegionServices,
 } from '../../services/services.ts';
 import { decideRegion, givesWay, hasGroup, type KnownGroup, type RegionStanding } from '../core/regions.ts';
-import type { LinkedPeer } from '../linked-peer.ts';
+import type { LinkedPeer } from '../links/linked-peer.ts';
 import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
 import { tellWhatLacks } from './missed-switches.ts';
 import { type OwnRegion, RegionLinks } from './region-links.ts';

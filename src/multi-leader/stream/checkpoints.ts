@@ -7,7 +7,7 @@ import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { chapterAt } from '../../replication/chapters.ts';
 import { formatPosition, namedPositions, parsePosition } from '../../replication/position.ts';
-import { parseCheckpoint } from '../core/checkpoint.ts';
+import { parseCheckpoint } from '../../replicator/core/checkpoint.ts';
 import type { StreamCheckpoint } from '../core/stream-model.ts';
 
 const none: StreamCheckpoint = { reach: undefined, passedOver: 0 };

@@ -16,8 +16,8 @@ import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { objectIn } from '../../peers/peer-json.ts';
 import type { Position } from '../../replication/position.ts';
+import type { Refusal } from '../../replicator/endpoint.ts';
 import type { Batch, BatchQuestion, News, NewsQuestion } from '../core/stream-model.ts';
-import type { Refusal } from '../endpoint.ts';
 
 /** The changes of a batch, in parts that are written one by one. All leaves of a document are in one part. */
 export type Rows = readonly Uint8Array[];

@@ -4,8 +4,8 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, ReplicatedRevision } from '../../database/model.ts';
 import type { AttachmentStub } from '../../document/document.ts';
+import { checkedContent, type TransferAttachment, type TransferDocument } from '../../replicator/endpoint.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
-import { checkedContent, type TransferAttachment, type TransferDocument } from '../endpoint.ts';
 import { decodeLeaves } from './codec.ts';
 import { fetchDocuments, type RemoteDatabase } from './writing.ts';
 

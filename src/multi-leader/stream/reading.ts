@@ -8,10 +8,10 @@ import { generationOf } from '../../document/graph/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { formatPosition, type Position, parsePosition } from '../../replication/position.ts';
+import type { Refusal } from '../../replicator/endpoint.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
 import type { Batch } from '../core/stream-model.ts';
-import type { Refusal } from '../endpoint.ts';
 import { type Answer, fetchedBytesMax, type NamedLeaf, type Rows, RowsWriter } from './codec.ts';
 
 /** The reader decodes so many rows in one step. */

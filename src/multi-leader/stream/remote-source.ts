@@ -5,9 +5,9 @@ import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { messages } from '../../peers/messages.ts';
 import { jsonBytes } from '../../peers/peer-json.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { ContentFault, type Refusal } from '../../replicator/endpoint.ts';
 import { Room } from '../../runtime/room.ts';
 import type { Batch, News, Reach } from '../core/stream-model.ts';
-import { ContentFault, type Refusal } from '../endpoint.ts';
 import {
   type Answer,
   decodeAnswer,

@@ -9,10 +9,10 @@ import { objectIn } from '../../peers/peer-json.ts';
 import type { Part } from '../../runtime/parts.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { Timers } from '../../runtime/timers.ts';
-import type { CopiedDatabases } from '../copied-databases.ts';
 import { ChangedDatabases } from '../core/changed-databases.ts';
 import type { DatabaseNews } from '../core/stream-model.ts';
 import { type Answer, encodeAnswer, type Questions } from './codec.ts';
+import type { CopiedDatabases } from './copied-databases.ts';
 import {
   type BatchWish,
   confirms,

@@ -16,7 +16,7 @@ import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { CopiedDatabases } from '../copied-databases.ts';
+import { CopiedDatabases } from './copied-databases.ts';
 import { MultiLeader } from './multi-leader.ts';
 import { StreamSource } from './source.ts';
 import { Stream, type StreamContext } from './stream.ts';

@@ -5,21 +5,20 @@ import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { CopyProgress, Tally } from '../../replication/stream-progress.ts';
+import { classify, type Refusal } from '../../replicator/endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { CopiedDatabases } from '../copied-databases.ts';
 import {
-  type CopyProgress,
   type NewsQuestion,
   type StreamEffect,
   type StreamEvent,
   type StreamTimer,
   streamPace,
-  type Tally,
 } from '../core/stream-model.ts';
 import { StreamReader } from '../core/stream-reader.ts';
-import { classify, type Refusal } from '../endpoint.ts';
 import { readCheckpoint, writeCheckpoint } from './checkpoints.ts';
 import type { Rows } from './codec.ts';
+import type { CopiedDatabases } from './copied-databases.ts';
 import { RemoteSource } from './remote-source.ts';
 import { type Writing, writeBatch } from './writing.ts';
 

@@ -8,12 +8,13 @@ import type { Database } from '../../database/database.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { isNestedDeeper } from '../../document/json/nesting.ts';
 import type { Position } from '../../replication/position.ts';
+import type { Tally } from '../../replication/stream-progress.ts';
+import { fetchPatiently, type Patience, writePatiently } from '../../replicator/document-retries.ts';
+import type { FetchedChunk, Refusal, TransferDocument, WantedRevisions } from '../../replicator/endpoint.ts';
+import { writeDocuments } from '../../replicator/local-endpoint.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
 import { runInSlices } from '../../runtime/time-slices.ts';
-import type { Batch, Tally } from '../core/stream-model.ts';
-import type { FetchedChunk, Refusal, TransferDocument, WantedRevisions } from '../endpoint.ts';
-import { writeDocuments } from '../local-endpoint.ts';
-import { fetchPatiently, type Patience, writePatiently } from '../patience.ts';
+import type { Batch } from '../core/stream-model.ts';
 import { decodeLeaves, type Rows } from './codec.ts';
 import type { RemoteSource } from './remote-source.ts';
 

@@ -3,10 +3,10 @@
  * `_replicator` documents.
  */
 
+import type { CopyProgress } from '../replication/stream-progress.ts';
 import type { LinkFigures, ReplicationFigures } from '../services/services.ts';
 import { runOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
-import type { CopyProgress } from './core/stream-model.ts';
 import type { EndSpec } from './replication-request.ts';
 import type { JobEvent, JobState, ScheduledJob } from './scheduler.ts';
 

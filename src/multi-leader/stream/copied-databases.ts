@@ -1,8 +1,8 @@
 /** The databases that leaders copy from each other, by the identity under which all nodes know them. */
 
-import { isPulled } from '../config/strategies.ts';
-import type { Database } from '../database/database.ts';
-import type { Databases } from '../database/databases.ts';
+import { isPulled } from '../../config/strategies.ts';
+import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
 
 /** `replaced`: the replica was created, deleted, or exchanged for another one. */
 type Listener = (identity: string, change: 'replaced' | 'written') => void;

@@ -13,6 +13,7 @@ import type {
   ReplicatorOptions,
   ReplicatorState,
 } from './core/replicator-model.ts';
+import { fetchPatiently, type Patience, writePatiently } from './document-retries.ts';
 import {
   classify,
   EndpointFault,
@@ -23,7 +24,6 @@ import {
   type TransferDocument,
 } from './endpoint.ts';
 import type { Ends } from './ends.ts';
-import { fetchPatiently, type Patience, writePatiently } from './patience.ts';
 import { hasReached } from './sequences.ts';
 
 /** When a batch holds this many bytes of documents, some of them are written early. */

@@ -1,6 +1,6 @@
 /** A node from which this one copies multi-leader databases. */
 
-import { type ReplicationRequest, replicationDefaults } from './replication-request.ts';
+import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
 
 export interface LinkedPeer {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { pullFrom } from '../multi-leader/links/linked-peer.ts';
 import { replicationFigures, type StreamedDatabase } from './job-views.ts';
-import { pullFrom } from './linked-peer.ts';
 
 /** A link that has read everything but `pending` changes; undefined: its peer cannot be asked. */
 function linkTo(name: string, pending: number | undefined): StreamedDatabase {

@@ -1,0 +1,27 @@
+/**
+ * How far a leader has copied one database from a peer. The stream between leaders counts it, and the replicator lists it in
+ * `/_scheduler` beside its own jobs.
+ */
+
+/** Numbers of revisions. */
+export interface Tally {
+  readonly checked: number;
+  readonly missing: number;
+  readonly written: number;
+  readonly passedOver: number;
+}
+
+/** The state of copying one database, for people and for the removal of a node. */
+export interface CopyProgress {
+  /** Sequences of the source: received, committed here, and in the checkpoint. Undefined while the source has not confirmed them. */
+  readonly read: string | undefined;
+  readonly through: string | undefined;
+  readonly saved: string | undefined;
+  /** The changes that are not here yet, at most; undefined while that is not known. */
+  readonly pending: number | undefined;
+  /** How long ago everything was here, or the stream began; 0: everything is here. */
+  readonly lagMs: number;
+  readonly error: string | undefined;
+  /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
+  readonly tally: Tally;
+}
