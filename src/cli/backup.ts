@@ -9,8 +9,9 @@ import { codeOf } from '../store/data-directory.ts';
 import { exitWithGaps } from './backup-gaps.ts';
 import { askMsMax, BackupParts, type Gathered } from './backup-parts.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
+import { nodeFlags, runningNode } from './node-flags.ts';
 import { type Progress, progressOn } from './progress.ts';
-import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
 import { toWholeFile } from './whole-file.ts';
 
 const backupFlags = {

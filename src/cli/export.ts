@@ -11,8 +11,8 @@ import { type ExportFormat, type ExportOptions, exportDocuments } from '../files
 import { codeOf } from '../store/data-directory.ts';
 import { choice, counted, failureText, namesIn, postTo, type Values } from './file-commands.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
 import { progressOn } from './progress.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './running-node.ts';
 import { toWholeFile } from './whole-file.ts';
 
 const exportFlags = {

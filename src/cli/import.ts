@@ -9,16 +9,10 @@ import { type ReadFile, readFile } from '../files/read-file.ts';
 import { FileFault, type ReadOptions, type Remark, type Row } from '../files/rows.ts';
 import { choice, counted, failureText, namesIn, postTo, type Values, withAdvice } from './file-commands.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
 import { nodePlatform } from './node-platform.ts';
 import { type Progress, progressOn } from './progress.ts';
-import {
-  nodeFlags,
-  pathOfDatabase,
-  patiently,
-  type RunningNode,
-  RunningNodeError,
-  runningNode,
-} from './running-node.ts';
+import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
 
 const importFlags = {
   'dry-run': { help: 'Show the first documents and the bad rows. It asks no node, which may refuse more.' },

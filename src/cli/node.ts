@@ -12,7 +12,8 @@ import {
   removeNode,
   replaceNode,
 } from './node-changes.ts';
-import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
+import { nodeFlags, runningNode } from './node-flags.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
 
 const story = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes
 these commands and passes them on to the leader.

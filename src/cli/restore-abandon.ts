@@ -3,11 +3,12 @@
 import { OptionsError } from '../config/config.ts';
 import { isClosedByRestore } from '../database/unfinished-restores.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
+import { nodeFlags, runningNode } from './node-flags.ts';
 import type { Progress } from './progress.ts';
 import { securityOf } from './restore-calls.ts';
 import { RestoreNotes } from './restore-notes.ts';
 import { reopen } from './restored-rights.ts';
-import { nodeFlags, RunningNodeError, runningNode } from './running-node.ts';
+import { RunningNodeError } from './running-node.ts';
 
 const databasesAtOnce = 32;
 

@@ -9,6 +9,7 @@ import { linesIn, withBackupFile } from './backup-file.ts';
 import { BackupGaps, exitWithGaps } from './backup-gaps.ts';
 import { type BackupLine, parseLine } from './backup-lines.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
+import { nodeFlags, runningNode } from './node-flags.ts';
 import { type Progress, progressOn } from './progress.ts';
 import { abandon } from './restore-abandon.ts';
 import { checkRestore, type Wish } from './restore-check.ts';
@@ -17,7 +18,7 @@ import { RestoreReport } from './restore-report.ts';
 import { RestoreRequests } from './restore-requests.ts';
 import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
 import { RightsReport } from './rights-report.ts';
-import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
 
 const restoreFlags = {
   database: { value: 'NAME', help: 'Only this database.' },

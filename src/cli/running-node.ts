@@ -1,29 +1,10 @@
 /** The node that a command talks to: its URL, its credentials, and clear errors when it does not answer. */
 
-import { readFileSync } from 'node:fs';
-import { unescape as percentDecoded } from 'node:querystring';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../client/client-errors.ts';
 import { HttpRequests, type RequestOptions } from '../client/http-requests.ts';
-import { OptionsError } from '../config/config.ts';
-import { trusting } from '../runtime/certificates.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
-import { trustingFetch } from '../runtime/trusting-fetch.ts';
-import type { FlagTable } from './flags.ts';
 
-export const nodeFlags = {
-  url: { value: 'URL', help: 'A node of the cluster (default http://127.0.0.1:5984, or TERCET_URL).' },
-  'tls-ca': {
-    value: 'FILE',
-    help: "Certificates of authorities to trust beside the system's (or TERCET_TLS_CA).",
-  },
-  user: {
-    value: 'NAME:PASSWORD',
-    help: 'A server admin, if the node has any. Better as TERCET_ADMIN: others may see command lines.',
-  },
-} as const satisfies FlagTable;
-
-const urlDefault = 'http://127.0.0.1:5984';
 const patienceMs = 60_000;
 const retryMs = 500;
 
@@ -78,53 +59,13 @@ export async function patiently<Result>(attempt: () => Promise<Result>): Promise
   }
 }
 
-/** @throws OptionsError */
-export function runningNode(
-  values: ReadonlyMap<string, readonly string[]>,
-  environment: Readonly<Record<string, string | undefined>>,
-): RunningNode {
-  // A file of variables that was saved on Windows leaves a carriage return in each value.
-  const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
-  const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || !/^https?:$/.test(url.protocol)) {
-    throw new OptionsError(`"${text}" is no URL of a node: write --url ${urlDefault}.`);
-  }
-  const inUrl = url.username === '' ? undefined : percentDecoded(`${url.username}:${url.password}`);
-  const user = values.get('user')?.[0] ?? inUrl ?? variable('TERCET_ADMIN');
-  const authorities = values.get('tls-ca')?.[0] ?? variable('TERCET_TLS_CA');
-  return nodeAt(url.origin, {
-    ...(user !== undefined && { credentials: credentialsOf(user) }),
-    ...(authorities !== undefined && { fetch: fetchTrusting(authorities) }),
-  });
-}
-
-type Credentials = { readonly name: string; readonly password: string };
-
-function fetchTrusting(path: string): typeof fetch {
-  let ca: Buffer;
-  try {
-    ca = readFileSync(path);
-  } catch (error) {
-    throw new OptionsError(`Cannot read ${path} (--tls-ca): ${(error as Error).message}.`);
-  }
-  const secureContext = trusting(`${path} (--tls-ca)`, ca);
-  return trustingFetch(() => ({ secureContext }));
-}
-
 /** The credentials and the `fetch` for requests to any node. */
 interface Asking {
-  readonly credentials?: Credentials;
+  readonly credentials?: { readonly name: string; readonly password: string };
   readonly fetch?: typeof fetch;
 }
 
-function credentialsOf(text: string): Credentials {
-  const colon = text.indexOf(':');
-  if (colon < 1) throw new OptionsError('--user needs a name and a password: write --user NAME:PASSWORD.');
-  return { name: text.slice(0, colon), password: text.slice(colon + 1) };
-}
-
-function nodeAt(url: string, asking: Asking): RunningNode {
+export function nodeAt(url: string, asking: Asking = {}): RunningNode {
   const requests = new HttpRequests(url, asking);
   return {
     url,
@@ -170,12 +111,4 @@ function refusal({ status, reason }: RequestError, url: string): string {
     default:
       return `${url} answers ${status}: ${reason}`;
   }
-}
-
-/** @throws OptionsError */
-export function pathOfDatabase(name: string): string {
-  // People swap the operands, and a URL would drop `.` and `..`.
-  if (/^$|^-$|\./.test(name))
-    throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
-  return `/${encodeURIComponent(name)}`;
 }

@@ -8,7 +8,8 @@ import { verdictOf } from '../overview/core/verdict.ts';
 import { shortMoment } from '../overview/short-moment.ts';
 import { whyTooOld } from '../peers/peer-versions.ts';
 import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, type RunningNode, RunningNodeError, runningNode } from './running-node.ts';
+import { nodeFlags, runningNode } from './node-flags.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
 import { databasesShownMax, statusText } from './status-text.ts';
 
 const statusFlags = {

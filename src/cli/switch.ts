@@ -8,14 +8,9 @@ import { strategyNames } from '../config/strategies.ts';
 import { sizeInWords } from '../errors/format-size.ts';
 import { alignedLines } from './columns.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
 import { progressOn } from './progress.ts';
-import {
-  nodeFlags,
-  pathOfDatabase,
-  type RunningNode,
-  RunningNodeError,
-  runningNode,
-} from './running-node.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
 
 const beginFlags = {
   set: {

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { replaceNode } from '../../src/cli/node-changes.ts';
-import { runningNode } from '../../src/cli/running-node.ts';
+import { runningNode } from '../../src/cli/node-flags.ts';
 import { connect } from '../../src/client/client.ts';
 import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { OptionsError } from '../config/config.ts';
-import { runningNode } from './running-node.ts';
+import { runningNode } from './node-flags.ts';
 
 function urlOf(
   flags: Readonly<Record<string, string>>,
