@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The `tercet` command: finds the subcommand, and turns its errors into one line and an exit code. */
 
-import { unknown } from './cli/flags.ts';
+import { unknown } from './cli/input/flags.ts';
 import { OptionsError } from './config/config.ts';
 import { TercetError } from './errors/errors.ts';
 import { version } from './runtime/version.ts';

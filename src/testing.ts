@@ -3,10 +3,10 @@
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exportable } from './access/key-pair.ts';
-import { choosePorts } from './cli/free-ports.ts';
 import { type NodeOptions, OptionsError, type ProviderOptions } from './config/config.ts';
 import type { PerUserOptions } from './config/per-user-settings.ts';
 import { openNode, type TercetNode } from './node.ts';
+import { choosePorts } from './runtime/free-ports.ts';
 
 export interface TestClusterOptions
   extends Pick<

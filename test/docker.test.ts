@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { readServeOptions } from '../src/cli/serve-options.ts';
+import { readServeOptions } from '../src/cli/input/serve-options.ts';
 import { resolveOptions } from '../src/config/config.ts';
 import { openTestCluster } from '../src/testing.ts';
 import { root } from './end-to-end/build.ts';

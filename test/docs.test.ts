@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { serveFlags } from '../src/cli/serve-options.ts';
+import { serveFlags } from '../src/cli/input/serve-options.ts';
 import { adjustableLimits, limits } from '../src/config/config.ts';
 import { errorCodes, failure } from '../src/errors/errors.ts';
 import { ackNames } from '../src/http/input/ack-parameters.ts';

@@ -4,15 +4,15 @@ import { existsSync } from 'node:fs';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
+import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
+import { askMsMax, BackupParts, type Gathered } from '../backup/create/parts.ts';
+import { exitWithGaps } from '../backup/format/gaps.ts';
 import { OptionsError } from '../config/config.ts';
+import { type Progress, progressOn } from '../reporting/progress.ts';
 import { codeOf } from '../store/data-directory.ts';
-import { exitWithGaps } from './backup-gaps.ts';
-import { askMsMax, BackupParts, type Gathered } from './backup-parts.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import { type Progress, progressOn } from './progress.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
-import { toWholeFile } from './whole-file.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
+import { toWholeFile } from './output/whole-file.ts';
 
 const backupFlags = {
   database: { value: 'NAME', help: 'Only this database.' },

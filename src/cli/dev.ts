@@ -9,8 +9,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, dirname, join } from 'node:path';
 import { OptionsError } from '../config/config.ts';
-import { plainLine } from '../runtime/pino-log.ts';
-import { serveApps } from './dev-apps.ts';
+import { serveApps } from '../dev/apps.ts';
 import {
   type DevDirectory,
   emptyDevDirectory,
@@ -19,9 +18,9 @@ import {
   prepareDevDirectory,
   recordRun,
   sharingKey,
-} from './dev-directory.ts';
-import { type Guide, guideText, shellWord } from './dev-guide.ts';
-import { type DevNode, startDevNode } from './dev-nodes.ts';
+} from '../dev/directory.ts';
+import { type Guide, guideText, shellWord } from '../dev/guide.ts';
+import { type DevNode, startDevNode } from '../dev/nodes.ts';
 import {
   documentCount,
   ensureDatabase,
@@ -35,13 +34,14 @@ import {
   readCalendar,
   sampleCarts,
   yearsOf,
-} from './dev-samples.ts';
-import { checkSharing, shareApps } from './dev-sharing.ts';
-import { stopStrays } from './dev-strays.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { choosePorts, type PortChoice } from './free-ports.ts';
-import { onStopRequest } from './process-signals.ts';
-import { type Progress, progressOn } from './progress.ts';
+} from '../dev/samples.ts';
+import { checkSharing, shareApps } from '../dev/sharing.ts';
+import { stopStrays } from '../dev/strays.ts';
+import { type Progress, progressOn } from '../reporting/progress.ts';
+import { choosePorts, type PortChoice } from '../runtime/free-ports.ts';
+import { plainLine } from '../runtime/pino-log.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { onStopRequest } from './input/process-signals.ts';
 
 const devFlags = {
   fresh: { help: 'Start over: delete the data of earlier starts.' },

@@ -8,12 +8,12 @@ import { JsonFault } from '../document/json/json-reader.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
+import { progressOn } from '../reporting/progress.ts';
 import { codeOf } from '../store/data-directory.ts';
-import { choice, counted, failureText, namesIn, postTo, type Values } from './file-commands.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
-import { progressOn } from './progress.ts';
-import { toWholeFile } from './whole-file.ts';
+import { choice, counted, failureText, namesIn, postTo, type Values } from './input/file-flags.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
+import { toWholeFile } from './output/whole-file.ts';
 
 const exportFlags = {
   format: { value: 'FORMAT', help: 'jsonl, json (an array) or csv. Default: as FILE ends, or else jsonl.' },

@@ -2,17 +2,25 @@
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { patiently, type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import { OptionsError } from '../config/config.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
 import { type ReadFile, readFile } from '../files/read-file.ts';
 import { FileFault, type ReadOptions, type Remark, type Row } from '../files/rows.ts';
-import { choice, counted, failureText, namesIn, postTo, type Values, withAdvice } from './file-commands.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
-import { nodePlatform } from './node-platform.ts';
-import { type Progress, progressOn } from './progress.ts';
-import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+import { type Progress, progressOn } from '../reporting/progress.ts';
+import {
+  choice,
+  counted,
+  failureText,
+  namesIn,
+  postTo,
+  type Values,
+  withAdvice,
+} from './input/file-flags.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
+import { nodePlatform } from './input/node-platform.ts';
 
 const importFlags = {
   'dry-run': { help: 'Show the first documents and the bad rows. It asks no node, which may refuse more.' },

@@ -1,8 +1,5 @@
 /** `tercet node list|add|promote|remove|replace`: shows and changes the members of a running cluster's group. */
 
-import { OptionsError } from '../config/config.ts';
-import { alignedLines } from './columns.ts';
-import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
 import {
   addNode,
   type Beside,
@@ -11,9 +8,12 @@ import {
   type Removal,
   removeNode,
   replaceNode,
-} from './node-changes.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
+} from '../admin/members.ts';
+import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
+import { OptionsError } from '../config/config.ts';
+import { alignedLines } from '../reporting/columns.ts';
+import { type FlagTable, helpText, readFlags, unknown } from './input/flags.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
 
 const story = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes
 these commands and passes them on to the leader.

@@ -1,8 +1,8 @@
 /** `tercet promote NODE`: appoints a leader, or says what that would change. */
 
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import { RunningNodeError } from './running-node.ts';
+import { RunningNodeError } from '../admin/running-node.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
 
 const promoteFlags = {
   'dry-run': { help: 'Change nothing: say what may be lost and which nodes would be fenced.' },

@@ -1,14 +1,14 @@
 /** `tercet restore --abandon`: gives up restores that were interrupted, and leaves their databases as far as they got. */
 
+import { securityOf } from '../admin/database-calls.ts';
+import { RunningNodeError } from '../admin/running-node.ts';
+import { RestoreNotes } from '../backup/restore/journal.ts';
+import { reopen } from '../backup/restore/rights.ts';
 import { OptionsError } from '../config/config.ts';
 import { isClosedByRestore } from '../database/unfinished-restores.ts';
+import type { Progress } from '../reporting/progress.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import type { Progress } from './progress.ts';
-import { securityOf } from './restore-calls.ts';
-import { RestoreNotes } from './restore-notes.ts';
-import { reopen } from './restored-rights.ts';
-import { RunningNodeError } from './running-node.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
 
 const databasesAtOnce = 32;
 

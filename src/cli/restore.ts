@@ -1,24 +1,24 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
+import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
+import { linesIn, withBackupFile } from '../backup/format/file.ts';
+import { BackupGaps, exitWithGaps } from '../backup/format/gaps.ts';
+import { type BackupLine, parseLine } from '../backup/format/lines.ts';
+import { checkRestore, type Wish } from '../backup/restore/check.ts';
+import { type DatabaseSettings, RestoringDatabase } from '../backup/restore/database.ts';
+import { RestoreNotes } from '../backup/restore/journal.ts';
+import { RestoreRequests } from '../backup/restore/requests.ts';
+import { RightsReport } from '../backup/restore/rights-report.ts';
 import { OptionsError } from '../config/config.ts';
 import { checkName, isSystemDatabase, templatesDatabase } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
+import { type Progress, progressOn } from '../reporting/progress.ts';
 import { SideBySide } from '../runtime/side-by-side.ts';
 import { userTemplate } from '../sharing/names.ts';
-import { linesIn, withBackupFile } from './backup-file.ts';
-import { BackupGaps, exitWithGaps } from './backup-gaps.ts';
-import { type BackupLine, parseLine } from './backup-lines.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import { type Progress, progressOn } from './progress.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
+import { RestoreReport } from './output/restore-report.ts';
 import { abandon } from './restore-abandon.ts';
-import { checkRestore, type Wish } from './restore-check.ts';
-import { RestoreNotes } from './restore-notes.ts';
-import { RestoreReport } from './restore-report.ts';
-import { RestoreRequests } from './restore-requests.ts';
-import { type DatabaseSettings, RestoringDatabase } from './restoring-database.ts';
-import { RightsReport } from './rights-report.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
 
 const restoreFlags = {
   database: { value: 'NAME', help: 'Only this database.' },

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { type NodeOptions, resolveOptions } from '../config/config.ts';
 import { mustBeFree } from '../http/listening.ts';
 import { openNode, type TercetNode } from '../node.ts';
-import { helpText } from './flags.ts';
-import { onStopRequest } from './process-signals.ts';
-import { allServeFlags, readServeOptions } from './serve-options.ts';
+import { helpText } from './input/flags.ts';
+import { onStopRequest } from './input/process-signals.ts';
+import { allServeFlags, readServeOptions } from './input/serve-options.ts';
 
 /**
  * Less than the 30 s after which orchestrators kill a process. Closing that takes longer is cut off, and no

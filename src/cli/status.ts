@@ -1,5 +1,6 @@
 /** `tercet status`: shows the leader and how far the other nodes are, from the nodes' own answers. */
 
+import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import type { Overview, OverviewNode } from '../overview/core/overview.ts';
 import { english } from '../overview/core/sentences.ts';
 import { hasFault, shortfallsIn } from '../overview/core/shortfalls.ts';
@@ -7,10 +8,9 @@ import { isWell, type SeenNode, type ShownCluster } from '../overview/core/statu
 import { verdictOf } from '../overview/core/verdict.ts';
 import { shortMoment } from '../overview/short-moment.ts';
 import { whyTooOld } from '../peers/peer-versions.ts';
-import { type FlagTable, helpText, readFlags } from './flags.ts';
-import { nodeFlags, runningNode } from './node-flags.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
-import { databasesShownMax, statusText } from './status-text.ts';
+import { type FlagTable, helpText, readFlags } from './input/flags.ts';
+import { nodeFlags, runningNode } from './input/node-flags.ts';
+import { databasesShownMax, statusText } from './output/status-text.ts';
 
 const statusFlags = {
   ...nodeFlags,

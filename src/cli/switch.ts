@@ -1,16 +1,16 @@
 /** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
 
+import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import type { SwitchPlan, SwitchProgress } from '../client/switch-shapes.ts';
 import { followSwitch, type ShownSwitches } from '../client/switching.ts';
 import { pause } from '../client/waiting.ts';
 import { OptionsError } from '../config/config.ts';
 import { strategyNames } from '../config/strategies.ts';
 import { sizeInWords } from '../errors/format-size.ts';
-import { alignedLines } from './columns.ts';
-import { type FlagTable, helpText, readFlags, unknown } from './flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './node-flags.ts';
-import { progressOn } from './progress.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
+import { alignedLines } from '../reporting/columns.ts';
+import { progressOn } from '../reporting/progress.ts';
+import { type FlagTable, helpText, readFlags, unknown } from './input/flags.ts';
+import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
 
 const beginFlags = {
   set: {

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
-import { serveApps } from '../../src/cli/dev-apps.ts';
 import { connect } from '../../src/client/client.ts';
+import { serveApps } from '../../src/dev/apps.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';

@@ -3,9 +3,9 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
+import { replaceNode } from '../../src/admin/members.ts';
 import { backup } from '../../src/cli/backup.ts';
-import { replaceNode } from '../../src/cli/node-changes.ts';
-import { runningNode } from '../../src/cli/node-flags.ts';
+import { runningNode } from '../../src/cli/input/node-flags.ts';
 import { restore } from '../../src/cli/restore.ts';
 import { basic } from '../../src/client/wire.ts';
 import type { TercetNode } from '../../src/node.ts';

@@ -4,10 +4,10 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { backup } from '../../src/cli/backup.ts';
-import { choosePorts } from '../../src/cli/free-ports.ts';
 import { restore } from '../../src/cli/restore.ts';
 import { status } from '../../src/cli/status.ts';
 import { switchStrategy } from '../../src/cli/switch.ts';
+import { choosePorts } from '../../src/runtime/free-ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
 async function run(command: typeof status, url: string, ...operands: string[]) {

@@ -7,7 +7,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { exportable } from '../../src/access/key-pair.ts';
 import { checkedProviders } from '../../src/access/provider-options.ts';
 import { ProviderTokens } from '../../src/access/provider-tokens.ts';
-import { readServeOptions } from '../../src/cli/serve-options.ts';
+import { readServeOptions } from '../../src/cli/input/serve-options.ts';
 import { limits, type ProviderOptions } from '../../src/config/config.ts';
 import { TercetError } from '../../src/errors/errors.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';

@@ -1,8 +1,8 @@
 /** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
 
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { replaceNode } from '../../src/cli/node-changes.ts';
-import { runningNode } from '../../src/cli/node-flags.ts';
+import { replaceNode } from '../../src/admin/members.ts';
+import { runningNode } from '../../src/cli/input/node-flags.ts';
 import { connect } from '../../src/client/client.ts';
 import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';

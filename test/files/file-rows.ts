@@ -1,4 +1,4 @@
-import { nodePlatform } from '../../src/cli/node-platform.ts';
+import { nodePlatform } from '../../src/cli/input/node-platform.ts';
 import { writeJsonText } from '../../src/document/json/json-text.ts';
 import { readFile } from '../../src/files/read-file.ts';
 import { FileFault, type ReadOptions } from '../../src/files/rows.ts';

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { postTo } from '../../src/cli/file-commands.ts';
-import { runningNode } from '../../src/cli/node-flags.ts';
-import type { RunningNode } from '../../src/cli/running-node.ts';
+import type { RunningNode } from '../../src/admin/running-node.ts';
+import { postTo } from '../../src/cli/input/file-flags.ts';
+import { runningNode } from '../../src/cli/input/node-flags.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
 import { writeJsonText } from '../../src/document/json/json-text.ts';
 import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';

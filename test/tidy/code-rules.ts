@@ -131,7 +131,7 @@ export const codesNotWords: Rule = {
   broken: [
     example('src/client/calls.ts', "if (failure.reason.includes('Tercet-After')) forget();"),
     example('src/client/calls.ts', "const isOld = (await response.clone().text()).includes('Tercet-After');"),
-    example('src/cli/node-changes.ts', 'const lags = /caught up/.test(reason);'),
+    example('src/admin/members.ts', 'const lags = /caught up/.test(reason);'),
     example('src/cli/backup.ts', "if (error.answer?.reason !== 'missing') throw error;"),
     example('src/peers/peer-link.ts', "const isOld = message.toLowerCase().startsWith('unknown');"),
     example('src/store/level-open.ts', 'const isFull = /no space/.test(String(error));'),

@@ -336,6 +336,26 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'multi-leader/stream',
   ],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
+  reporting: [],
+  admin: ['overview/core', 'runtime', 'database', 'client', 'reporting'],
+  'backup/format': ['document', 'store'],
+  'backup/create': ['reporting', 'admin', 'backup/format'],
+  'backup/restore': [
+    'document',
+    'leaderless/core',
+    'overview/core',
+    'runtime',
+    'database',
+    'access',
+    'client',
+    'files',
+    'per-user',
+    'sharing',
+    'reporting',
+    'admin',
+    'backup/format',
+  ],
+  dev: ['store', 'reporting'],
 };
 
 /** The same inputs must give the same outputs here, in the simulator and in the browser. */

@@ -1,0 +1,162 @@
+/**
+ * Changes of members that take their time: the request is repeated until the change is done, and a line shows what it
+ * waits for.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ShownRemoval } from '../overview/core/status-answers.ts';
+import { type Progress, progressOn } from '../reporting/progress.ts';
+import { type RunningNode, RunningNodeError } from './running-node.ts';
+
+/**
+ * Long enough for the steps of a change: the leader contacts a new node first, a majority writes the change to disk,
+ * and a node that leaves hands over its data before.
+ */
+const changeMsMax = 60_000;
+const retryMs = 500;
+/** Leaders refuse a change for a moment while the leader changes or another change is under way. */
+const refusalsMax = 20;
+const leaderMsMax = 5_000;
+
+export interface Admission {
+  readonly name: string;
+  readonly kind: string;
+  readonly url: string | null;
+  readonly warning?: string;
+}
+
+export interface Removal {
+  readonly warning?: string;
+}
+
+/** Other members that change when a node gets its vote, as parameters of the request. */
+export type Beside = Readonly<Partial<Record<'replaces' | 'with', string>>>;
+
+function queryOf(beside: Beside): string {
+  const query = new URLSearchParams(beside);
+  return query.size === 0 ? '' : `?${query}`;
+}
+
+export function addNode(
+  node: RunningNode,
+  body: Readonly<Record<'name' | 'url' | 'kind', string>>,
+  beside: Beside = {},
+): Promise<Admission> {
+  return node.json('POST', `/_cluster/nodes${queryOf(beside)}`, { timeoutMs: changeMsMax, body });
+}
+
+export function promoteNode(node: RunningNode, name: string, beside: Beside): Promise<Admission> {
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}/promote${queryOf(beside)}`;
+  return node.json('POST', path, { timeoutMs: changeMsMax });
+}
+
+export interface RemovalWish {
+  readonly name: string;
+  /** Whether the removal waits until other nodes have all data of this one. */
+  readonly waits: boolean;
+  /** Whether the removal goes on although data that only this node has is lost. */
+  readonly isForced: boolean;
+}
+
+export async function removeNode(
+  node: RunningNode,
+  { isForced, name, waits }: RemovalWish,
+): Promise<Removal> {
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}${isForced ? '?force=true' : ''}`;
+  // A leader that is removed hands over first. The node that forwarded the request to it may then not learn the
+  // outcome, and answers `write_outcome_unknown`. A 404 after such an answer means that the removal is done.
+  let mayBeDone = false;
+  const remove = async (): Promise<Removal> => {
+    try {
+      return await node.json<Removal>('DELETE', path, { timeoutMs: changeMsMax });
+    } catch (error) {
+      const answer = error instanceof RunningNodeError ? error.answer : undefined;
+      if (mayBeDone && answer?.status === 404) return {};
+      mayBeDone ||= answer?.error === 'write_outcome_unknown';
+      throw error;
+    }
+  };
+  const isForNow = passing();
+  return patiently(remove, (answer) => (answer.error === 'still_filling' ? waits : isForNow(answer)));
+}
+
+/** Does the steps of docs/operating/members.md one after the other. After an interruption, the same call continues. */
+export async function replaceNode(
+  node: RunningNode,
+  { by, name, url }: Readonly<Record<'name' | 'by' | 'url', string>>,
+): Promise<Removal> {
+  const progress = progressOn(process.stderr, () => performance.now());
+  const kind = await kindOf(node, by);
+  if (kind === undefined) await addNode(node, { name: by, url, kind: 'learner' });
+  progress.print(`${by} belongs to the cluster`);
+  const promoted =
+    kind === 'voter'
+      ? undefined
+      : await patiently(() => promoteNode(node, by, { replaces: name }), passing());
+  progress.print(`${by} is a voter`);
+  if (promoted?.warning !== undefined) progress.print(promoted.warning);
+  return removeNode(node, { name, waits: true, isForced: false });
+}
+
+async function kindOf(node: RunningNode, name: string): Promise<string | undefined> {
+  const { nodes } = await node.json<{ readonly nodes: readonly Admission[] }>('GET', '/_cluster/nodes', {
+    timeoutMs: changeMsMax,
+  });
+  return nodes.find((each) => each.name === name)?.kind;
+}
+
+type Answer = NonNullable<RunningNodeError['answer']>;
+
+/**
+ * Decides which refusals are repeated: that of a learner that still lags, for as long as it catches up, and other passing ones
+ * (503) fewer than `refusalsMax` times. A node waits for an election before it says that nobody leads, so that refusal is repeated
+ * only for `leaderMsMax`.
+ */
+function passing(): (answer: Answer) => boolean {
+  let refusals = 0;
+  let unledSince: number | undefined;
+  return ({ error, status, subcode }) => {
+    unledSince = error === 'no_leader' ? (unledSince ?? performance.now()) : undefined;
+    if (unledSince !== undefined && performance.now() - unledSince >= leaderMsMax) return false;
+    if (subcode === 'learner_lags') return true;
+    refusals += 1;
+    return status === 503 && refusals < refusalsMax;
+  };
+}
+
+async function patiently<Result>(
+  change: () => Promise<Result>,
+  mayPass: (answer: Answer) => boolean,
+): Promise<Result> {
+  const progress: Progress = progressOn(process.stderr, () => performance.now());
+  for (;;) {
+    try {
+      const result = await change();
+      if (process.stderr.isTTY) process.stderr.write('\r\u001b[K');
+      return result;
+    } catch (error) {
+      if (!(error instanceof RunningNodeError) || error.answer === undefined || !mayPass(error.answer))
+        throw error;
+      progress.show(error.answer.reason.replace(' Nothing was changed; ask again.', ''));
+    }
+    await pause(retryMs);
+  }
+}
+
+/** Says what a removal would do. @throws RunningNodeError with the reason why it would be refused */
+export async function plannedRemoval(
+  node: RunningNode,
+  { isForced, name }: { readonly name: string; readonly isForced: boolean },
+): Promise<string> {
+  const path = `/_cluster/nodes/${encodeURIComponent(name)}/removal?force=${isForced}`;
+  const plan = await node.json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax });
+  if (plan.refused !== undefined)
+    throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
+  const { in_touch: inTouch, needed, voters } = plan.quorum_after;
+  const lines = [
+    `${name} can be removed${plan.hands_over ? ', and would hand over first' : ''}. Nothing was changed.`,
+    `Voters afterwards: ${voters}, needed: ${needed}, answering: ${inTouch}.`,
+    plan.warning,
+  ];
+  return `${lines.filter(Boolean).join('\n')}\n`;
+}

@@ -1,0 +1,194 @@
+/**
+ * Gathers the parts of a backup. One node gives all that it can read. Each other database comes from a node that holds it, as a part of
+ * its own. A last part names the databases that no node has given.
+ */
+
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import type { Writable } from 'node:stream';
+import { type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
+import { OptionsError } from '../../config/config.ts';
+import type { Progress } from '../../reporting/progress.ts';
+import { BackupGaps } from '../format/gaps.ts';
+import { type BackupHeader, type BackupLine, backupLines, type Lack, parseLine } from '../format/lines.ts';
+
+export const askMsMax = 10_000;
+/** A database may move to other nodes by a switch, while the command asks for it. */
+const roundsMax = 3;
+
+export interface Gathered {
+  readonly madeAt: string;
+  readonly documents: number;
+  readonly databases: number;
+  readonly gaps: BackupGaps;
+}
+
+type Fetched =
+  | { readonly kind: 'answered' | 'deleted' }
+  | { readonly kind: 'failed'; readonly reason: string };
+
+export class BackupParts {
+  readonly #node: RunningNode;
+  readonly #target: Writable;
+  readonly #progress: Progress;
+  readonly #gaps = new BackupGaps();
+  /** A silent node costs a long wait, so each node is looked for once. */
+  readonly #holders = new Map<string, Promise<RunningNode>>();
+  #first: BackupHeader | undefined;
+  /** The part that has not ended. */
+  #part = { digest: createHash('sha256'), lines: 0 };
+  #present = { database: '', documents: 0, written: 0 };
+  #databases = 0;
+  #documents = 0;
+
+  constructor(node: RunningNode, target: Writable, progress: Progress) {
+    this.#node = node;
+    this.#target = target;
+    this.#progress = progress;
+  }
+
+  /** @param only undefined: all databases @throws RunningNodeError when the first node fails, or no database was saved */
+  async gather(only: string | undefined): Promise<Gathered> {
+    for await (const line of linesFrom(this.#node, only)) await this.#write(line);
+    const first = this.#first!;
+    this.#holders.set(first.node, Promise.resolve(this.#node));
+    const deleted: string[] = [];
+    const lacks: Lack[] = [];
+    for (const database of [...this.#gaps.awaited.keys()]) {
+      const fetched = await this.#fetch(database);
+      if (fetched.kind === 'deleted') deleted.push(database);
+      if (fetched.kind === 'failed')
+        lacks.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
+    }
+    if (only !== undefined && this.#databases === 0)
+      throw new RunningNodeError(
+        `Cannot read ${lacks[0]?.lacks ?? this.#gaps.lacks()[0] ?? `${only}, which was deleted.`}`,
+      );
+    if (deleted.length + lacks.length > 0) {
+      await this.#add('header', { ...first, elsewhere: {}, behind: [], databases: deleted, deleted });
+      await this.#endPart(lacks);
+    }
+    return {
+      madeAt: first.made_at,
+      documents: this.#documents,
+      databases: this.#databases,
+      gaps: this.#gaps,
+    };
+  }
+
+  async #fetch(database: string): Promise<Fetched> {
+    const failures = new Map<string, string>();
+    for (let round = 0; round < roundsMax; round += 1) {
+      for (const holder of this.#gaps.awaited.get(database)!) {
+        if (failures.has(holder)) continue;
+        const fetched = await this.#fetchFrom(holder, database);
+        if (fetched.kind === 'deleted' || !this.#gaps.awaited.has(database)) return fetched;
+        if (fetched.kind === 'failed') failures.set(holder, fetched.reason);
+      }
+    }
+    const reasons = [...failures].map(([holder, reason]) => `${holder}: ${reason}`);
+    return { kind: 'failed', reason: ['No node can read it.', ...reasons].join(' ') };
+  }
+
+  async #fetchFrom(holder: string, database: string): Promise<Fetched> {
+    try {
+      for await (const line of linesFrom(await this.#find(holder), database)) await this.#write(line);
+      return { kind: 'answered' };
+    } catch (error) {
+      if (!(error instanceof RunningNodeError)) throw error;
+      if (error.status === 404 && error.answer?.subcode === 'no_database') return { kind: 'deleted' };
+      const isBegun = !this.#gaps.awaited.has(database);
+      if (this.#part.lines > 0)
+        await this.#endPart(
+          isBegun ? [{ lacks: `the rest of ${database}: ${error.message}`, database }] : [],
+        );
+      return isBegun ? { kind: 'answered' } : { kind: 'failed', reason: error.message };
+    }
+  }
+
+  #find(name: string): Promise<RunningNode> {
+    const found = this.#holders.get(name) ?? nodeNamed(name, this.#node);
+    this.#holders.set(name, found);
+    return found;
+  }
+
+  async #endPart(lacks: readonly Lack[]): Promise<void> {
+    for (const lack of lacks) await this.#add('lacks', lack);
+    await this.#add('end', { end: this.#part.lines, sha256: this.#part.digest.copy().digest('hex') });
+  }
+
+  #add(kind: BackupLine['kind'], value: object): Promise<void> {
+    return this.#write({ kind, number: this.#part.lines + 1, text: JSON.stringify(value) });
+  }
+
+  async #write(line: BackupLine): Promise<void> {
+    const text = `${line.text}\n`;
+    if (!this.#target.write(text)) await once(this.#target, 'drain');
+    if (line.kind === 'end') this.#part = { digest: createHash('sha256'), lines: 0 };
+    else {
+      this.#part.digest.update(text);
+      this.#part.lines += 1;
+    }
+    this.#gaps.take(line);
+    if (line.kind === 'header') this.#first ??= parseLine<BackupHeader>(line);
+    if (line.kind === 'database') this.#countDatabase(line);
+    if (line.kind === 'doc') this.#countDocument();
+  }
+
+  #countDatabase(line: BackupLine): void {
+    this.#present = { ...parseLine<{ database: string; documents: number }>(line), written: 0 };
+    this.#databases += 1;
+    if (this.#databases % 100 === 0)
+      this.#show(
+        this.#databases,
+        this.#databases + this.#gaps.awaited.size,
+        (counts) => `${counts} databases`,
+      );
+  }
+
+  #countDocument(): void {
+    const present = this.#present;
+    this.#documents += 1;
+    present.written += 1;
+    if (present.written % 1_000 === 0)
+      this.#show(present.written, present.documents, (counts) => `${present.database}: ${counts}`);
+  }
+
+  #show(done: number, all: number, worded: (counts: string) => string): void {
+    this.#progress.show(worded(`${done.toLocaleString('en')} of ${all.toLocaleString('en')}`));
+  }
+}
+
+/** @throws RunningNodeError unless the node answers */
+async function nodeNamed(name: string, asked: RunningNode): Promise<RunningNode> {
+  const { nodes } = await asked.json<{
+    readonly nodes: readonly { readonly name: string; readonly url: string | null }[];
+  }>('GET', '/_cluster/nodes', { timeoutMs: askMsMax });
+  const url = nodes.find((node) => node.name === name)?.url;
+  if (!url) throw new RunningNodeError('It is no member of the cluster.');
+  const node = asked.at(url);
+  await node.json('GET', '/', { timeoutMs: askMsMax }).catch((error: unknown) => {
+    const isSilent = error instanceof RunningNodeError && error.answer === undefined;
+    throw isSilent ? new RunningNodeError(`${url} does not answer.`) : error;
+  });
+  return node;
+}
+
+/** @throws RunningNodeError */
+async function* linesFrom(node: RunningNode, database: string | undefined): AsyncGenerator<BackupLine> {
+  try {
+    const response = await node.send('GET', '/_backup', {
+      query: { confirm: 'later', ...(database !== undefined && { database }) },
+      headers: { 'accept-encoding': 'identity' },
+    });
+    yield* backupLines(response.body!, 'part');
+  } catch (error) {
+    if (error instanceof TypeError) throw new RunningNodeError(`${node.url} broke off: ${error.message}.`);
+    if (error instanceof OptionsError) throw new RunningNodeError(`${node.url}: ${error.message}`);
+    // A missing database has another subcode than a missing route.
+    if (!(error instanceof RunningNodeError) || error.answer?.subcode !== 'missing') throw error;
+    throw new RunningNodeError(
+      `${node.url} runs a release without backups. Stop the node, copy its data directory, and start it again; or name an upgraded node with --url.`,
+    );
+  }
+}

@@ -1,0 +1,61 @@
+/** Finds out from the lines of a backup which data it lacks. Writing and restoring a file thus say the same about it. */
+
+import { type BackupHeader, type BackupLine, type Lack, parseLine } from './lines.ts';
+
+const gapsShownMax = 20;
+
+/** 1 is a failure, and 2 a wrong command line. */
+export const exitWithGaps = 3;
+
+export class BackupGaps {
+  readonly #behind = new Set<string>();
+  readonly #lacks: Lack[] = [];
+  readonly #awaited = new Map<string, readonly string[]>();
+
+  take(line: BackupLine): void {
+    if (line.kind === 'header') {
+      const { behind = [], databases, deleted = [], elsewhere, node } = parseLine<BackupHeader>(line);
+      for (const what of behind) this.#behind.add(what);
+      for (const name of databases) this.#awaited.set(name, [node]);
+      for (const [name, holders] of Object.entries(elsewhere)) this.#awaited.set(name, holders);
+      for (const name of deleted) this.#awaited.delete(name);
+    } else if (line.kind === 'database' || line.kind === 'lacks') {
+      const about = parseLine<Lack>(line);
+      this.#awaited.delete(about.database);
+      if (line.kind === 'lacks') this.#lacks.push(about);
+    }
+  }
+
+  /**
+   * The databases that a header has named and that have not come, with the nodes that hold them. A node of 0.4.0 names a database and
+   * then leaves it out, when it is deleted or switched before its turn.
+   */
+  get awaited(): ReadonlyMap<string, readonly string[]> {
+    return this.#awaited;
+  }
+
+  /** The data that is certainly missing. @param only the one database of interest */
+  lacks(only?: string): readonly string[] {
+    const leftOut = [...this.#awaited.keys()].map((database) => ({
+      database,
+      lacks: `the database ${database}, which was deleted or switched while the backup was written`,
+    }));
+    return [...this.#lacks, ...leftOut]
+      .filter(({ database }) => only === undefined || database === only)
+      .map(({ lacks }) => lacks);
+  }
+
+  /** One line for each gap; none for a whole backup. */
+  sentences(only?: string): readonly string[] {
+    return [
+      ...firstOf(this.lacks(only).map((what) => `The backup lacks ${what}`)),
+      ...firstOf([...this.#behind].map((what) => `The backup may lack ${what}`)),
+    ];
+  }
+}
+
+function firstOf(sentences: readonly string[]): readonly string[] {
+  const more = sentences.length - gapsShownMax;
+  if (more <= 0) return sentences;
+  return [...sentences.slice(0, gapsShownMax), `and ${more.toLocaleString('en')} more of this kind`];
+}

@@ -1,0 +1,47 @@
+/** Keeps the attachments of one document while they are read from a backup, because a refused request has to be sent again. */
+
+import { openAsBlob } from 'node:fs';
+import { appendFile, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { OptionsError } from '../../config/config.ts';
+
+/** Longer contents get a request of their own, which is not JSON. */
+const inlineBytesMax = 3_000_000;
+/** Longer contents wait in a temporary file. */
+const heldBytesMax = 16_000_000;
+
+export class RestoredContents {
+  length = 0;
+  #held: Buffer[] = [];
+  #heldBytes = 0;
+  #directory: string | undefined;
+
+  /** @throws OptionsError */
+  async add(bytes: Buffer): Promise<void> {
+    this.length += bytes.length;
+    this.#held.push(bytes);
+    this.#heldBytes += bytes.length;
+    if (this.#heldBytes <= heldBytesMax) return;
+    try {
+      this.#directory ??= await mkdtemp(join(tmpdir(), 'tercet-restore-'));
+      await appendFile(join(this.#directory, 'contents'), Buffer.concat(this.#held));
+    } catch (cause) {
+      await this.discard();
+      throw new OptionsError(`Cannot keep an attachment in ${tmpdir()}: ${(cause as Error).message}.`);
+    }
+    this.#held = [];
+    this.#heldBytes = 0;
+  }
+
+  /** A Blob can be read until {@link discard}. */
+  async whole(): Promise<Buffer | Blob> {
+    if (this.#directory !== undefined)
+      return new Blob([await openAsBlob(join(this.#directory, 'contents')), ...this.#held]);
+    return this.#heldBytes > inlineBytesMax ? new Blob(this.#held) : Buffer.concat(this.#held);
+  }
+
+  async discard(): Promise<void> {
+    if (this.#directory !== undefined) await rm(this.#directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,115 @@
+/** Refuses a restore before it writes anything: for a damaged file, or for a wish that the backup or the cluster cannot fulfil. */
+
+import { call } from '../../admin/database-calls.ts';
+import type { RunningNode } from '../../admin/running-node.ts';
+import { OptionsError } from '../../config/config.ts';
+import { templatesDatabase } from '../../database/databases.ts';
+import { nearest } from '../../errors/nearest-name.ts';
+import type { Overview } from '../../overview/core/overview.ts';
+import type { Progress } from '../../reporting/progress.ts';
+import { userTemplate } from '../../sharing/names.ts';
+import { linesIn } from '../format/file.ts';
+import type { BackupGaps } from '../format/gaps.ts';
+import { type BackupLine, parseLine } from '../format/lines.ts';
+import type { DatabaseSettings } from './database.ts';
+import { requireNoMerges, requireUserTemplate } from './replication.ts';
+import type { RightsReport } from './rights-report.ts';
+
+const namesShownMax = 20;
+
+export interface Wish {
+  readonly database: string | undefined;
+  readonly as: string | undefined;
+  /** Undefined: all documents. */
+  readonly ids: ReadonlySet<string> | undefined;
+  readonly revives: boolean;
+  readonly overwrites: boolean;
+  readonly replaces: boolean;
+  readonly withReplications: boolean;
+  readonly rightsReport: RightsReport;
+  readonly progress: Progress;
+}
+
+/** Reads the whole file. @returns the databases to restore @throws OptionsError */
+export async function checkRestore(
+  path: string,
+  node: RunningNode,
+  { as, database, ids, progress, replaces, rightsReport, withReplications }: Wish,
+  gaps: BackupGaps,
+): Promise<string[]> {
+  const names: string[] = [];
+  const unseen = new Set(ids);
+  let documents = 0;
+  let chosen: DatabaseSettings | undefined;
+  let hasUserFunction = false;
+  let lastLiveId: string | undefined;
+  let conflictId: string | undefined;
+  for await (const line of linesIn(path)) {
+    gaps.take(line);
+    if (line.kind === 'database') {
+      const settings = parseLine<DatabaseSettings>(line);
+      const { database: name, security } = settings;
+      if (name === database) chosen = settings;
+      names.push(name);
+      if (security !== undefined) rightsReport.noteBackedUp(name, security);
+    }
+    if (line.kind !== 'doc') continue;
+    if (names.at(-1) === templatesDatabase) {
+      const doc = leafIn(line);
+      hasUserFunction ||= doc._id === `_design/${userTemplate}` && doc.validate_doc_update !== undefined;
+    }
+    if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
+      const { _deleted, _id } = leafIn(line);
+      if (_deleted !== true && ids?.has(_id) !== false) {
+        unseen.delete(_id);
+        // The leaves of a document follow each other.
+        if (_id === lastLiveId) conflictId ??= _id;
+        lastLiveId = _id;
+      }
+    }
+    documents += 1;
+    if (documents % 10_000 === 0)
+      progress.show(`Checking the backup: ${documents.toLocaleString('en')} documents`);
+  }
+  if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
+  const [lack] = gaps.lacks(database);
+  if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
+    throw new OptionsError(`The backup lacks ${lack}`);
+  if (chosen === undefined) throw noSuchDatabase(database, names);
+  if (replaces) await requireUpgraded(node);
+  if (hasUserFunction) await requireUserTemplate(node, chosen, as ?? database);
+  if (conflictId !== undefined && !replaces) await requireNoMerges(node, chosen, as ?? database, conflictId);
+  if (unseen.size === 0) return names.filter((name) => name === database);
+  const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
+  throw new OptionsError(
+    `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
+  );
+}
+
+/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
+async function requireUpgraded(node: RunningNode): Promise<void> {
+  const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
+  const older = nodes
+    .filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? ''))
+    .map(({ name }) => name);
+  if (older.length > 0)
+    throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+}
+
+function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
+  const missing = `The backup has no database ${wanted}`;
+  if (names.length <= namesShownMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
+  const near = nearest(wanted, names);
+  const end = near === undefined ? '.' : `: did you mean ${near}?`;
+  return new OptionsError(`${missing} among its ${names.length.toLocaleString('en')}${end}`);
+}
+
+interface Leaf {
+  readonly _id: string;
+  readonly _deleted?: true;
+  readonly validate_doc_update?: unknown;
+}
+
+function leafIn(line: BackupLine): Leaf {
+  return parseLine<{ readonly doc: Leaf }>(line).doc;
+}

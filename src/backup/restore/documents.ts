@@ -1,0 +1,152 @@
+/**
+ * Puts documents of a backup into a database that may have changed since. Revisions are joined, as replication does
+ * it, so restoring twice changes nothing, and newer revisions stay. Each document gets a fate, which is reported:
+ *
+ *     the database has            the backup has
+ *     nothing, or 1-a             2-b after 1-a       restored
+ *     2-b                         2-b                 unchanged
+ *     3-c after 2-b               2-b                 newer       the newer one stays
+ *     3-x deleted, after 2-b      2-b                 deleted     it stays deleted, unless asked otherwise
+ *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
+ */
+
+import type { RunningNode } from '../../admin/running-node.ts';
+
+export type Fate =
+  | 'restored'
+  | 'unchanged'
+  | 'newer'
+  | 'deleted'
+  | 'revived'
+  | 'overwritten'
+  | 'conflict'
+  | 'refused';
+export type Fates = Map<Fate, number>;
+
+export interface BackedUpAttachment {
+  readonly name: string;
+  readonly content_type: string;
+  readonly revpos: number;
+  readonly digest: string;
+  readonly length: number;
+}
+
+/** The line before a leaf. */
+export interface LeafDetails {
+  readonly attachments: readonly BackedUpAttachment[];
+  /** The author and the time of the leaf, and its part in merges. Only nodes read it. */
+  readonly origin?: object | undefined;
+}
+
+/** One leaf of a document. */
+export interface BackedUpDocument extends LeafDetails {
+  readonly id: string;
+  readonly revision: string;
+  readonly deleted: boolean;
+  /** Whether the document showed this leaf. A backup has the winner before the other leaves. */
+  readonly isWinner: boolean;
+  /** The revisions from this one back to the oldest known. */
+  readonly path: readonly string[];
+  /** `{"_id":…,"_rev":…,"_revisions":…` and the body. It stays text, so that numbers stay as they were written. */
+  readonly text: string;
+}
+
+interface Winner {
+  readonly revision: string;
+  readonly deleted: boolean;
+}
+
+const answerMsMax = 60_000;
+const underscoreMembers =
+  /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
+
+/** @param previousId the id of the leaf before this one */
+export function readBackedUp(
+  text: string,
+  { attachments, origin }: LeafDetails,
+  previousId: string | undefined,
+): BackedUpDocument {
+  const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
+    readonly _id: string;
+    readonly _rev: string;
+    readonly _deleted?: boolean;
+    readonly _revisions: { readonly start: number; readonly ids: readonly string[] };
+  };
+  const path = _revisions.ids.map((digest, back) => `${_revisions.start - back}-${digest}`);
+  return {
+    id: _id,
+    revision: _rev,
+    deleted: _deleted === true,
+    isWinner: _id !== previousId,
+    path,
+    text,
+    attachments,
+    origin,
+  };
+}
+
+/** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
+export function asEdit({ text }: BackedUpDocument, base: string | undefined): string {
+  return text.replace(underscoreMembers, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
+}
+
+export interface Judged {
+  readonly fate: Fate;
+  /** The revision that the database shows; undefined when there is none. */
+  readonly present: string | undefined;
+}
+
+/** The fates that these documents will have, in the same order. */
+export async function judge(
+  node: RunningNode,
+  path: string,
+  documents: readonly BackedUpDocument[],
+): Promise<readonly Judged[]> {
+  const asked = new Map<string, string[]>();
+  for (const { id, revision } of documents) asked.set(id, [...(asked.get(id) ?? []), revision]);
+  const options = { timeoutMs: answerMsMax };
+  const difference = await node.json<Readonly<Record<string, { readonly missing: readonly string[] }>>>(
+    ...(['POST', `${path}/_revs_diff`, { ...options, body: Object.fromEntries(asked) }] as const),
+  );
+  // An id such as `constructor` would find a member of every object.
+  const lacking = new Map(Object.entries(difference));
+  const winners = await winnersOf(node, path, [...asked.keys()]);
+  return documents.map((document) => {
+    const winner = winners.get(document.id);
+    const isMissing = lacking.get(document.id)?.missing.includes(document.revision) === true;
+    return { fate: fateOf(document, winner, isMissing), present: winner?.revision };
+  });
+}
+
+function fateOf(
+  { deleted, isWinner, path, revision }: BackedUpDocument,
+  winner: Winner | undefined,
+  isMissing: boolean,
+): Fate {
+  if (winner === undefined && isMissing) return 'restored';
+  // The database knows the revision and shows no document: it has forgotten the deletion, but keeps a grave.
+  if (winner === undefined) return isWinner && !deleted ? 'deleted' : 'unchanged';
+  if (isMissing) return path.includes(winner.revision) ? 'restored' : 'conflict';
+  if (winner.revision === revision || !isWinner) return 'unchanged';
+  return winner.deleted && !deleted ? 'deleted' : 'newer';
+}
+
+async function winnersOf(
+  node: RunningNode,
+  path: string,
+  keys: readonly string[],
+): Promise<ReadonlyMap<string, Winner>> {
+  const { rows } = await node.json<{
+    readonly rows: readonly {
+      readonly id?: string;
+      readonly value?: { readonly rev: string; readonly deleted?: boolean } | null;
+    }[];
+  }>('POST', `${path}/_all_docs`, { timeoutMs: answerMsMax, body: { keys } });
+  return new Map(
+    rows.flatMap(({ id, value }) =>
+      id === undefined || !value
+        ? []
+        : [[id, { revision: value.rev, deleted: value.deleted === true }] as const],
+    ),
+  );
+}

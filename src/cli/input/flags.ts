@@ -1,0 +1,105 @@
+/**
+ * Reads a command line against a table of the flags that exist. Pure: text in, values out.
+ *
+ *   readFlags({ port: { value: 'PORT', help: '…' } }, ['--port', '80']) → { kind: 'values', values: { port: ['80'] } }
+ *
+ * The value of a flag is the next argument, or the text after `=`. The only short flag is `-h`. Words without a flag
+ * are refused unless the command names them (its operands), because a stray word is more often a mistake than a wish.
+ */
+
+import { OptionsError } from '../../config/config.ts';
+import { unknownNameText } from '../../errors/nearest-name.ts';
+
+export interface Flag {
+  /** The name of the value in the help text. A flag without one is on or off. */
+  readonly value?: string;
+  readonly help: string;
+  /** The flag may be given several times. */
+  readonly repeatable?: true;
+}
+
+export type FlagTable = Readonly<Record<string, Flag>>;
+
+export type FlagsRead =
+  | { readonly kind: 'help' }
+  /** Values in the order given; a flag that is on has an empty list. */
+  | {
+      readonly kind: 'values';
+      readonly values: ReadonlyMap<string, readonly string[]>;
+      /** One operand for each name. */
+      readonly operands: readonly string[];
+    };
+
+/**
+ * @param names the operands of the command, as the help text writes them
+ * @throws OptionsError for an unknown flag, a missing value or operand, or one too many
+ */
+export function readFlags(
+  table: FlagTable,
+  argv: readonly string[],
+  names: readonly string[] = [],
+): FlagsRead {
+  const values = new Map<string, readonly string[]>();
+  const operands: string[] = [];
+  for (let index = 0; index < argv.length; index += 1) {
+    const argument = argv[index]!;
+    if (argument === '--help' || argument === '-h') return { kind: 'help' };
+    const [, name, inline] = /^--([^=]+)(?:=(.*))?$/s.exec(argument) ?? [];
+    // A dash alone names standard input or output.
+    if (!/^-./.test(argument) && operands.length < names.length) {
+      operands.push(argument);
+      continue;
+    }
+    if (name === undefined) {
+      // A stray word may be a password that a space has parted from its name.
+      const secret = [...values.keys()].find((given) => table[given]?.value?.includes('PASSWORD'));
+      const word = secret === undefined ? `"${argument}"` : `A word after --${secret}`;
+      throw new OptionsError(`${word} is not a flag: flags start with "--"; see --help.`);
+    }
+    const flag = ownFlag(table, name);
+    if (flag === undefined)
+      throw unknown(
+        'flag',
+        `--${name}`,
+        Object.keys(table).map((known) => `--${known}`),
+      );
+    if (values.has(name) && flag.repeatable === undefined)
+      throw new OptionsError(`--${name} is given twice: keep one.`);
+    if (flag.value === undefined) {
+      if (inline !== undefined) throw new OptionsError(`--${name} takes no value: write it alone.`);
+      values.set(name, []);
+      continue;
+    }
+    const value = inline ?? argv[index + 1];
+    if (value === undefined || (inline === undefined && value.startsWith('--'))) {
+      throw new OptionsError(`--${name} needs a value: write --${name} ${flag.value}.`);
+    }
+    if (inline === undefined) index += 1;
+    values.set(name, [...(values.get(name) ?? []), value]);
+  }
+  const missing = names[operands.length];
+  if (missing !== undefined) throw new OptionsError(`${missing} is missing; see --help.`);
+  return { kind: 'values', values, operands };
+}
+
+function ownFlag(table: FlagTable, name: string): Flag | undefined {
+  return Object.hasOwn(table, name) ? table[name] : undefined;
+}
+
+/** The error for a name that is not in a closed list. */
+export function unknown(what: string, name: string, known: readonly string[]): OptionsError {
+  return new OptionsError(unknownNameText(what, name, known));
+}
+
+/** The help text of a command: its usage, what it does, its flags. */
+export function helpText(usage: string, story: string, table: FlagTable, closing = ''): string {
+  const left = Object.entries(table).map(
+    ([name, { value }]) => `  --${name}${value === undefined ? '' : ` ${value}`}`,
+  );
+  const width = Math.max(...left.map((text) => text.length)) + 2;
+  const rows = Object.values(table).map(({ help }, index) => {
+    const [first, ...more] = help.split('\n');
+    return [left[index]!.padEnd(width) + first, ...more.map((line) => ' '.repeat(width) + line)].join('\n');
+  });
+  return `usage: ${usage}\n\n${story}\n\n${rows.join('\n')}\n${closing === '' ? '' : `\n${closing}\n`}`;
+}
