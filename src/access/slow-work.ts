@@ -16,6 +16,7 @@
  */
 
 import { failure, type TercetError } from '../errors/errors.ts';
+import { FairQueue } from '../runtime/fair-queue.ts';
 
 export interface Asker {
   /**
@@ -48,24 +49,25 @@ interface Waiter {
 
 const retryAfterSeconds = 2;
 
-export function boundedSlowWork({ runningMax, ...places }: SlowWorkLimits): SlowWork {
-  const lines = { familiar: openLine(places), stranger: openLine(places), new_password: openLine(places) };
-  const inTurn = Object.values(lines);
+export function boundedSlowWork(limits: SlowWorkLimits): SlowWork {
+  const newLine = () => new FairQueue<Waiter>();
+  const lines = { familiar: newLine(), stranger: newLine(), new_password: newLine() };
+  /** The line that was served last is at the end. */
+  const order = new Set(Object.values(lines));
   let running = 0;
   const nextWaiter = (): Waiter | undefined => {
-    for (const [at, line] of inTurn.entries()) {
-      const waiter = line.next();
-      if (waiter === undefined) continue;
-      inTurn.push(...inTurn.splice(at, 1));
-      return waiter;
-    }
-    return undefined;
+    const line = [...order].find(({ size }) => size > 0);
+    if (line === undefined) return undefined;
+    order.delete(line);
+    order.add(line);
+    return line.shift();
   };
   return {
-    async run(asker, work) {
-      if (running < runningMax) running += 1;
+    async run({ kind, who }, work) {
+      if (running < limits.runningMax) running += 1;
+      else if (!makeSlot(lines[kind], who, limits)) throw tooMany(limits);
       // The work that ends hands its place over, so `running` stays as it is.
-      else await new Promise<void>((start, refuse) => lines[asker.kind].add(asker.who, { start, refuse }));
+      else await new Promise<void>((start, refuse) => lines[kind].add(who, { start, refuse }));
       try {
         return await work();
       } finally {
@@ -77,48 +79,21 @@ export function boundedSlowWork({ runningMax, ...places }: SlowWorkLimits): Slow
   };
 }
 
-/** Waiting work, by asker in the order of their turns. */
-function openLine({
-  limit = 'passwordsWaitingMax',
-  waitingMax,
-  waitingPerAskerMax,
-}: Omit<SlowWorkLimits, 'runningMax'>) {
-  const byAsker = new Map<string, Waiter[]>();
-  let waiting = 0;
-  /** Makes a place by refusing work of the asker that has the most, if it has clearly more than `own`. */
-  const makePlace = (own: number): boolean => {
-    if (waiting < waitingMax) return true;
-    const [longest] = [...byAsker.values()].sort((left, right) => right.length - left.length);
-    if (longest === undefined || longest.length <= own + 1) return false;
-    longest.pop()?.refuse(tooMany(limit));
-    waiting -= 1;
-    return true;
-  };
-  return {
-    add(who: string, waiter: Waiter): void {
-      const queue = byAsker.get(who) ?? [];
-      if (queue.length >= waitingPerAskerMax || !makePlace(queue.length)) {
-        waiter.refuse(tooMany(limit));
-        return;
-      }
-      queue.push(waiter);
-      byAsker.set(who, queue);
-      waiting += 1;
-    },
-    next(): Waiter | undefined {
-      const [turn] = byAsker;
-      if (turn === undefined) return undefined;
-      const [who, queue] = turn;
-      byAsker.delete(who);
-      const waiter = queue.shift();
-      if (queue.length > 0) byAsker.set(who, queue);
-      waiting -= 1;
-      return waiter;
-    },
-  };
+/** Whether `who` may wait. A full line refuses the newest work of the one who has the most, if that is clearly more than `who` has. */
+function makeSlot(line: FairQueue<Waiter>, who: string, limits: SlowWorkLimits): boolean {
+  const countOf = (each: string) => line.itemsOf(each).size;
+  if (countOf(who) >= limits.waitingPerAskerMax) return false;
+  if (line.size < limits.waitingMax) return true;
+  let longest = who;
+  for (const each of line.tenants()) if (countOf(each) > countOf(longest)) longest = each;
+  if (countOf(longest) <= countOf(who) + 1) return false;
+  const newest = [...line.itemsOf(longest)].at(-1)!;
+  line.delete(longest, newest);
+  newest.refuse(tooMany(limits));
+  return true;
 }
 
-function tooMany(limit: NonNullable<SlowWorkLimits['limit']>): TercetError {
+function tooMany({ limit = 'passwordsWaitingMax' }: SlowWorkLimits): TercetError {
   const reason = `Too many logins at once (${limit}); wait a moment and try again.`;
   return failure('too_many_requests', reason, { retryAfterSeconds, limit });
 }

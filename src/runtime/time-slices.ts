@@ -18,6 +18,7 @@
 
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers';
+import { FairQueue } from './fair-queue.ts';
 
 /** Who pays for work: a user, the address of a client without a name, or a database for work in the background. */
 export type Tenant = `${'user' | 'address' | 'database'}:${string}`;
@@ -28,9 +29,9 @@ const emptyRoundsMin = 24;
 
 /** Undefined: no slice has begun since the event loop last looked for events. */
 let sliceEndsAt: number | undefined;
-/** The waiting work of each tenant, oldest first. Both maps are in the order of their turns, and a tenant is in one at most. */
-const sparse = new Map<Tenant, Set<() => void>>();
-const busy = new Map<Tenant, Set<() => void>>();
+/** The waiting work. A tenant is in one of the two queues at most. */
+const sparse = new FairQueue<() => void, Tenant>();
+const busy = new FairQueue<() => void, Tenant>();
 let isConnectionExpected = false;
 let servedUntil = 0;
 let emptyRounds = 0;
@@ -57,9 +58,7 @@ export function isOverdue(): boolean {
  */
 export function inNextSlice(tenant: Tenant, work: () => void): void {
   endOfSlice(performance.now());
-  const queue = busy.get(tenant) ?? sparse.get(tenant);
-  if (queue === undefined) sparse.set(tenant, new Set([work]));
-  else queue.add(work);
+  (busy.has(tenant) ? busy : sparse).add(tenant, work);
 }
 
 /** Begins a slice if there is none. */
@@ -94,7 +93,7 @@ function beginRound(): void {
     isConnectionExpected && (emptyRounds < emptyRoundsMin || performance.now() < servedUntil + sliceMs);
   emptyRounds = isAccepting ? emptyRounds + 1 : 0;
   isConnectionExpected = false;
-  if (sparse.size === 0 && busy.size === 0) {
+  if (!sparse.hasTenants && !busy.hasTenants) {
     sliceEndsAt = undefined;
     return;
   }
@@ -108,19 +107,18 @@ async function serveRound(): Promise<void> {
   servedUntil = performance.now();
 }
 
-/** Gives the tenants of a list their slices, until they have used the time of one slice together. */
-async function serve(tenants: Map<Tenant, Set<() => void>>): Promise<void> {
+/** Gives the tenants of a queue their slices, until they have used the time of one slice together. */
+async function serve(queue: FairQueue<() => void, Tenant>): Promise<void> {
   const endsAt = performance.now() + sliceMs;
-  for (const [tenant, queue] of tenants) {
+  for (const tenant of queue.tenants()) {
     const now = performance.now();
     if (now >= endsAt) return;
-    tenants.delete(tenant);
-    // A tenant stays busy until its turn finds nothing to do. Otherwise work that pauses for a moment would always go first.
-    if (queue.size === 0) continue;
-    busy.set(tenant, queue);
+    // A tenant stays busy until its slice finds nothing to do. Otherwise work that pauses briefly would always go first.
+    queue.moveTenant(tenant, busy);
+    if (!busy.has(tenant)) continue;
     sliceEndsAt = now + sliceMs;
-    for (const goOn of queue) {
-      queue.delete(goOn);
+    for (const goOn of busy.itemsOf(tenant)) {
+      busy.delete(tenant, goOn);
       goOn();
       await promisesSettled();
       if (performance.now() >= sliceEndsAt) break;

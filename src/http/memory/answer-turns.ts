@@ -10,6 +10,7 @@
  */
 
 import type { ServerResponse } from 'node:http';
+import { FairQueue } from '../../runtime/fair-queue.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket } from './client-socket.ts';
 
@@ -20,8 +21,7 @@ export class AnswerTurns {
   /** Bytes that were read and sent since the last look. */
   #bytes = 0;
   #isLookDue = false;
-  /** Tenants in the order of their turns, and the answers of each, oldest first. */
-  readonly #waiting = new Map<Tenant, Set<() => void>>();
+  readonly #waiting = new FairQueue<() => void>();
   readonly #tenantOf: (socket: ClientSocket) => Tenant;
 
   constructor(tenantOf: (socket: ClientSocket) => Tenant) {
@@ -45,16 +45,13 @@ export class AnswerTurns {
       return undefined;
     }
     const tenant = this.#tenantOf(response.req.socket);
-    const queue = this.#waiting.get(tenant) ?? new Set();
-    this.#waiting.set(tenant, queue);
     return new Promise((resolve) => {
       const goOn = (): void => {
-        queue.delete(goOn);
-        if (queue.size === 0) this.#waiting.delete(tenant);
+        this.#waiting.delete(tenant, goOn);
         response.off('close', goOn);
         resolve();
       };
-      queue.add(goOn);
+      this.#waiting.add(tenant, goOn);
       response.once('close', goOn);
     });
   }
@@ -62,15 +59,7 @@ export class AnswerTurns {
   #awaitLook(): void {
     if (this.#isLookDue) return;
     this.#isLookDue = true;
-    setImmediate(() => {
-      const [turn] = this.#waiting;
-      if (turn === undefined) return;
-      const [tenant, queue] = turn;
-      this.#waiting.delete(tenant);
-      this.#waiting.set(tenant, queue);
-      const [first] = queue;
-      first?.();
-    });
+    setImmediate(() => this.#waiting.shift()?.());
     // This runs after the answer that went on has sent its piece, so that the piece does not count against the next ones.
     setImmediate(() => {
       this.#bytes = 0;
