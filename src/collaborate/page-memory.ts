@@ -3,45 +3,21 @@
  * a page pays for the rest of it. So a user who has used up his share cannot stop the people who edit a document with him.
  */
 
-import { failure, type TercetError } from '../errors/errors.ts';
+import type { MemoryLedger, MemoryReservation } from '../runtime/memory-ledger.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 
 /** A user who has used up his share may still watch a document, and show so much of himself there. */
 const freePresenceBytes = 8_000;
 
-export class MemoryShares {
-  readonly #bytesMax: number;
-  readonly #used = new Map<Tenant, number>();
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
-  /** Undefined while the user has room. */
-  refusalFor(user: Tenant | undefined): TercetError | undefined {
-    if (user === undefined || (this.#used.get(user) ?? 0) < this.#bytesMax) return undefined;
-    const limit = 'liveMemoryOfUserBytesMax';
-    return failure('service_unavailable', `Your open documents take more memory than ${limit} allows.`, {
-      limit,
-    });
-  }
-
-  add(user: Tenant, bytes: number): void {
-    const used = (this.#used.get(user) ?? 0) + bytes;
-    if (used > 0) this.#used.set(user, used);
-    else this.#used.delete(user);
-  }
-}
-
 export class PageMemory {
-  readonly #shares: MemoryShares;
-  readonly #paid = new Map<Tenant, number>();
+  readonly #ledger: MemoryLedger;
+  readonly #paid = new Map<Tenant, MemoryReservation>();
   readonly #presence = new Map<Tenant, number>();
   #textBytes = 0;
   #isReleased = false;
 
-  constructor(shares: MemoryShares) {
-    this.#shares = shares;
+  constructor(ledger: MemoryLedger) {
+    this.#ledger = ledger;
   }
 
   isPaidBy(user: Tenant): boolean {
@@ -67,13 +43,14 @@ export class PageMemory {
   }
 
   release(): void {
-    for (const [user, bytes] of this.#paid) this.#pay(user, -bytes);
+    for (const paid of this.#paid.values()) this.#ledger.release(paid);
     this.#isReleased = true;
   }
 
   #pay(user: Tenant, bytes: number): void {
     if (this.#isReleased) return;
-    this.#paid.set(user, (this.#paid.get(user) ?? 0) + bytes);
-    this.#shares.add(user, bytes);
+    const paid = this.#paid.get(user) ?? { tenant: user, bytes: 0 };
+    this.#paid.set(user, paid);
+    this.#ledger.reserve(paid, paid.bytes + bytes);
   }
 }

@@ -14,6 +14,7 @@ import { messages } from '../peers/messages.ts';
 import { asRefusal } from '../peers/peer-acceptor.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
+import { MemoryLedger } from '../runtime/memory-ledger.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
@@ -23,7 +24,7 @@ import { closeCodes, Editor, EditorSocket, nodeLeaves } from './editor.ts';
 import { type LiveLimits, liveLimits } from './limits.ts';
 import { closedPage, decodeFrame, type Frame, storeWord } from './other-nodes.ts';
 import { Page } from './page.ts';
-import { MemoryShares, PageMemory } from './page-memory.ts';
+import { PageMemory } from './page-memory.ts';
 import { watchDocuments } from './watching.ts';
 
 /** A user may open this part of the pages that the others leave. */
@@ -70,7 +71,7 @@ export class Pages implements Collaboration {
   readonly #limits: LiveLimits;
   readonly #open = new Map<string, OpenDatabase>();
   readonly #sockets: WebSocketServer;
-  readonly #shares: MemoryShares;
+  readonly #memory = new MemoryLedger();
   readonly #beats: BackgroundTask;
   #isClosing = false;
 
@@ -80,7 +81,6 @@ export class Pages implements Collaboration {
       this.#serve(from, bytes).catch((error: unknown) => Promise.reject(asRefusal(error))),
     );
     this.#limits = { ...liveLimits, ...context.limits };
-    this.#shares = new MemoryShares(context.memoryOfUserBytesMax);
     this.#sockets = new WebSocketServer({
       noServer: true,
       WebSocket: EditorSocket,
@@ -202,7 +202,7 @@ export class Pages implements Collaboration {
       id,
       limits: this.#limits,
       opener,
-      memory: new PageMemory(this.#shares),
+      memory: new PageMemory(this.#memory),
       refusalOfMemory: (user) => this.#refusalOfMemory(user),
       request: (peer, bytes, timeoutMs) => request(peer, messages.liveEditing.kind, bytes, { timeoutMs }),
       onFailure: (error, failed) => this.#tellOfFailure(error, failed),
@@ -216,10 +216,14 @@ export class Pages implements Collaboration {
 
   /** Pages that nobody uses go first. */
   #refusalOfMemory(user: Tenant | undefined): TercetError | undefined {
-    if (user === undefined || this.#shares.refusalFor(user) === undefined) return undefined;
+    const isWithinShare = () => this.#memory.bytesOf(user) < this.#context.memoryOfUserBytesMax;
+    if (user === undefined || isWithinShare()) return undefined;
     for (const page of this.#all())
       if (page.isSpareOf(user)) this.#drop(page, closeCodes.stopping, 'Nobody was here.');
-    return this.#shares.refusalFor(user);
+    if (isWithinShare()) return undefined;
+    const limit = 'liveMemoryOfUserBytesMax';
+    const reason = `Your open documents take more memory than ${limit} allows.`;
+    return failure('service_unavailable', reason, { limit });
   }
 
   #openDatabase(name: string): OpenDatabase {

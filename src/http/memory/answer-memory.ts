@@ -9,6 +9,7 @@
 
 import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
+import { MemoryLedger, type MemoryReservation } from '../../runtime/memory-ledger.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
@@ -44,29 +45,21 @@ interface Target {
   readonly target: Writable;
 }
 
-interface Waiting {
+interface Waiting extends MemoryReservation {
+  readonly holder: Holder;
   readonly socket: ClientSocket;
-  readonly bytes: number;
   readonly sinceMs: number;
-}
-
-/** The bytes that wait for one tenant. */
-interface Share {
-  readonly tenant: Tenant;
-  /** Clients that have taken nothing for the longest time come first. */
-  readonly waiting: Map<Holder, Waiting>;
-  bytes: number;
 }
 
 export class AnswerMemory {
   readonly #settings: AnswerMemorySettings;
-  readonly #shares = new Map<Tenant, Share>();
-  readonly #shareOf = new Map<Holder, Share>();
+  /** Each wait is a new reservation, so the oldest one is that of the client that has taken nothing for the longest time. */
+  readonly #ledger = new MemoryLedger<Waiting>();
+  readonly #waiting = new Map<Holder, Waiting>();
   /** All holders that have ever waited: each has a listener for its end. */
   readonly #known = new WeakSet<ServerResponse | ClientSocket>();
   readonly #ticker: Ticker;
   readonly #turns: AnswerTurns;
-  #bytes = 0;
   #cut: CutClients | undefined;
 
   constructor(settings: AnswerMemorySettings) {
@@ -104,8 +97,7 @@ export class AnswerMemory {
     const turn = this.#turns.next(response);
     if (turn !== undefined) await this.#holdUntil(turn, response, held);
     if (response.destroyed) this.#release(response);
-    else
-      this.#wait(response, { socket: response.req.socket, bytes: held, sinceMs: Number.POSITIVE_INFINITY });
+    else this.#wait(response, response.req.socket, held);
   }
 
   /**
@@ -150,77 +142,61 @@ export class AnswerMemory {
   }
 
   #holdUntil(moment: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
-    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: this.#settings.clock.monotonic() });
+    this.#wait(response, response.req.socket, bytes, this.#settings.clock.monotonic());
     return moment;
   }
 
   /** Counts bytes that went out without waiting: the end of an answer, or a heartbeat. */
   watch(response: ServerResponse, bytes = response.writableLength): void {
-    if (bytes === 0 || response.destroyed || this.#shareOf.has(response)) return;
-    this.#wait(response, { socket: response.req.socket, bytes, sinceMs: this.#settings.clock.monotonic() });
+    if (bytes === 0 || response.destroyed || this.#waiting.has(response)) return;
+    this.#wait(response, response.req.socket, bytes, this.#settings.clock.monotonic());
     if (!response.writableEnded) response.once('drain', () => this.#release(response));
   }
 
   /** Counts the memory of requests that a client sent ahead and that wait for an earlier answer. */
   holdUnread(socket: ClientSocket, bytes: number): void {
     if (bytes === 0) this.#release(socket);
-    else this.#wait(socket, { socket, bytes, sinceMs: Number.POSITIVE_INFINITY });
+    else this.#wait(socket, socket, bytes);
   }
 
   /** Counts memory that an open answer needs however well its client reads. The returned function ends that. */
   keep(socket: ClientSocket, bytes: number): () => void {
     const holder = Symbol();
-    this.#wait(holder, { socket, bytes, sinceMs: Number.POSITIVE_INFINITY });
+    this.#wait(holder, socket, bytes);
     return () => this.#release(holder);
   }
 
-  /** Restarts the client's time: it has just taken something, or begins to wait. */
-  #wait(holder: Holder, waiting: Waiting): void {
+  /** Restarts the client's time: it has just taken something, or begins to wait. Without `sinceMs`, no time limit applies. */
+  #wait(holder: Holder, socket: ClientSocket, bytes: number, sinceMs = Number.POSITIVE_INFINITY): void {
     if (typeof holder !== 'symbol' && !this.#known.has(holder)) {
       this.#known.add(holder);
       holder.once('close', () => this.#release(holder));
     }
     this.#release(holder);
-    const tenant = this.#settings.tenantOf(waiting.socket);
-    const share = this.#shares.get(tenant) ?? { tenant, waiting: new Map(), bytes: 0 };
-    this.#shares.set(tenant, share);
-    this.#shareOf.set(holder, share);
-    share.waiting.set(holder, waiting);
-    share.bytes += waiting.bytes;
-    this.#bytes += waiting.bytes;
+    const waiting = { holder, socket, sinceMs, tenant: this.#settings.tenantOf(socket), bytes: 0 };
+    this.#waiting.set(holder, waiting);
+    this.#ledger.reserve(waiting, bytes);
     this.#ticker.start();
-    while (this.#bytes > this.#settings.bytesMax) {
-      const largest = [...this.#shares.values()].reduce((most, each) =>
-        each.bytes > most.bytes ? each : most,
-      );
-      const [slowest, { socket }] = largest.waiting.entries().next().value!;
-      this.#cutOff(slowest, socket, 'answerMemoryBytesMax');
-    }
+    while (this.#ledger.totalBytes > this.#settings.bytesMax)
+      this.#cutOff(this.#ledger.oldestOfLargestTenant()!, 'answerMemoryBytesMax');
   }
 
   #release(holder: Holder): void {
-    const share = this.#shareOf.get(holder);
-    if (share === undefined) return;
-    const { bytes } = share.waiting.get(holder)!;
-    this.#shareOf.delete(holder);
-    share.waiting.delete(holder);
-    share.bytes -= bytes;
-    this.#bytes -= bytes;
-    if (share.waiting.size === 0) this.#shares.delete(share.tenant);
+    const waiting = this.#waiting.get(holder);
+    if (waiting === undefined) return;
+    this.#waiting.delete(holder);
+    this.#ledger.release(waiting);
   }
 
   #look(): 'again' | 'done' {
     const before = this.#settings.clock.monotonic() - this.#settings.timeMsMax;
-    for (const { waiting } of this.#shares.values()) {
-      for (const [holder, { sinceMs, socket }] of waiting) {
-        if (sinceMs < before) this.#cutOff(holder, socket, 'answerTimeMsMax');
-      }
-    }
+    for (const waiting of this.#waiting.values())
+      if (waiting.sinceMs < before) this.#cutOff(waiting, 'answerTimeMsMax');
     this.#tell();
-    return this.#shares.size > 0 ? 'again' : 'done';
+    return this.#waiting.size > 0 ? 'again' : 'done';
   }
 
-  #cutOff(holder: Holder, socket: ClientSocket, limit: Limit): void {
+  #cutOff({ holder, socket }: Waiting, limit: Limit): void {
     this.#release(holder);
     this.#settings.onRefusal(limit);
     this.#cut = { connections: (this.#cut?.connections ?? 0) + 1, client: socket.remoteAddress ?? '' };

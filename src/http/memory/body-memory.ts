@@ -10,6 +10,7 @@
  */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
+import { MemoryLedger, type MemoryReservation } from '../../runtime/memory-ledger.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 
 /** Smaller bodies are not counted: most requests are so small, and the buffers of their sockets hold as much anyway. */
@@ -26,17 +27,14 @@ export interface BodyShare {
   release(): void;
 }
 
-interface Holding {
-  bytes: number;
-  readonly tenant: Tenant | undefined;
+interface Holding extends MemoryReservation {
   readonly giveUp: (error: TercetError) => void;
 }
 
 export class BodyMemory {
   readonly #bytesMax: number;
   readonly #limit: string;
-  #bytes = 0;
-  readonly #bytesOf = new Map<Tenant | undefined, number>();
+  readonly #ledger = new MemoryLedger();
   /** Incomplete bodies; those whose senders have been silent for longest come first. */
   readonly #arriving = new Set<Holding>();
 
@@ -62,7 +60,7 @@ export class BodyMemory {
         if (bytes <= smallBytesMax) return;
         this.#arriving.delete(holding);
         this.#arriving.add(holding);
-        this.#hold(holding, bytes);
+        this.#ledger.reserve(holding, bytes);
         this.#makeRoom(holding);
       },
       complete: () => this.#arriving.delete(holding),
@@ -82,23 +80,13 @@ export class BodyMemory {
     return share;
   }
 
-  #hold(holding: Holding, bytes: number): void {
-    const more = bytes - holding.bytes;
-    if (more === 0) return;
-    const ofTenant = (this.#bytesOf.get(holding.tenant) ?? 0) + more;
-    if (ofTenant === 0) this.#bytesOf.delete(holding.tenant);
-    else this.#bytesOf.set(holding.tenant, ofTenant);
-    this.#bytes += more;
-    holding.bytes = bytes;
-  }
-
   #makeRoom(holding: Holding): void {
     const { tenant } = holding;
     for (const silent of this.#arriving) {
+      const { totalBytes } = this.#ledger;
       // A body that is alone in the memory may fill it, so that the largest body fits.
-      const own =
-        tenant === undefined || holding.bytes === this.#bytes ? 0 : (this.#bytesOf.get(tenant) ?? 0);
-      if (own <= (this.#bytesMax - (this.#bytes - own)) * tenantPart) return;
+      const own = tenant === undefined || holding.bytes === totalBytes ? 0 : this.#ledger.bytesOf(tenant);
+      if (own <= (this.#bytesMax - (totalBytes - own)) * tenantPart) return;
       // The refusal of another tenant's body would not help a tenant who has too much.
       if (own > this.tenantBytesMax && silent.tenant !== tenant) continue;
       this.#release(silent);
@@ -108,7 +96,7 @@ export class BodyMemory {
 
   #release(holding: Holding): void {
     this.#arriving.delete(holding);
-    this.#hold(holding, 0);
+    this.#ledger.release(holding);
   }
 
   #noRoom(): TercetError {
