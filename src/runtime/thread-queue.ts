@@ -13,6 +13,8 @@
 import { performance } from 'node:perf_hooks';
 import { limits } from '../config/config.ts';
 import { failure } from '../errors/errors.ts';
+import { FairQueue } from './fair-queue.ts';
+import { MemoryLedger } from './memory-ledger.ts';
 
 const longMs = 100;
 /** A tenant is slow for so many times the duration of its question. */
@@ -32,29 +34,27 @@ interface Wish {
 }
 
 interface Question {
+  readonly tenant: string;
   readonly isShort: boolean;
   readonly asker: string | undefined;
   readonly start: (isSlow: boolean) => void;
 }
 
-interface Account {
-  readonly tenant: string;
-  readonly waiting: Set<Question>;
-  bytes: number;
-  running: number;
-}
-
 export class ThreadQueue {
   readonly #atOnceMax: number;
-  readonly #accounts = new Map<string, Account>();
+  readonly #memory = new MemoryLedger();
+  /** By tenant: the number of its questions in the thread. */
+  readonly #running = new Map<string, number>();
   /** The askers who have a question in the thread. */
   readonly #asking = new Set<string | undefined>();
   /** By tenant or asker: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();
-  /** Tenants that wait because the thread is full or their asker is in it, in order. */
-  readonly #line = new Set<Account>();
-  /** Slow tenants that are ready for their turn, in order. */
-  readonly #slowLine = new Set<Account>();
+  /** Tenants that wait for their own questions in the thread. A waiting tenant is here or in one of the two lines. */
+  readonly #held = new FairQueue<Question>();
+  /** Tenants that wait because the thread is full or their asker is in it. */
+  readonly #line = new FairQueue<Question>();
+  /** Slow tenants that are ready for their turn. */
+  readonly #slowLine = new FairQueue<Question>();
   #isSlowRunning = false;
   #othersRunning = 0;
   #othersAnsweredAt = Number.NEGATIVE_INFINITY;
@@ -69,7 +69,7 @@ export class ThreadQueue {
   }
 
   get isIdle(): boolean {
-    return this.#accounts.size === 0;
+    return this.#memory.totalBytes === 0;
   }
 
   get #isFull(): boolean {
@@ -80,79 +80,81 @@ export class ThreadQueue {
   async run<Answer>(tenant: string, ask: () => Promise<Answer>, wish: Wish = {}): Promise<Answer> {
     const { isShort = false } = wish;
     const asker = isShort ? undefined : wish.asker;
-    const bytes = Math.max(wish.bytes ?? 0, questionBytes);
-    const account = this.#accounts.get(tenant) ?? { tenant, waiting: new Set(), bytes: 0, running: 0 };
-    if (account.bytes >= limits.threadQueueBytesMax) {
+    if (this.#memory.bytesOf(tenant) >= limits.threadQueueBytesMax) {
       const reason = `More than ${limits.threadQueueBytesMax} bytes of work wait for a thread (threadQueueBytesMax).`;
       throw failure('too_many_requests', reason, { limit: 'threadQueueBytesMax' });
     }
-    this.#accounts.set(tenant, account);
-    account.bytes += bytes;
+    const reservation = { tenant, bytes: 0 };
+    this.#memory.reserve(reservation, Math.max(wish.bytes ?? 0, questionBytes));
     const isSlow = await new Promise<boolean>((start) => {
-      account.waiting.add({ isShort, asker, start });
-      this.#advance(account);
+      const queue = this.#queueOf(tenant);
+      queue.add(tenant, { tenant, isShort, asker, start });
+      if (queue !== this.#slowLine) this.#advance(tenant, queue);
       this.#advanceSlowLine();
     });
     const sentAt = performance.now();
     try {
       return await ask();
     } finally {
-      account.bytes -= bytes;
-      this.#answered(account, { asker, isShort }, isSlow, sentAt);
+      this.#memory.release(reservation);
+      this.#answered({ tenant, asker, isShort }, isSlow, sentAt);
     }
   }
 
-  #answered(
-    account: Account,
-    { asker, isShort }: Omit<Question, 'start'>,
-    isSlow: boolean,
-    sentAt: number,
-  ): void {
+  #queueOf(tenant: string): FairQueue<Question> {
+    if (this.#line.has(tenant)) return this.#line;
+    return this.#slowLine.has(tenant) ? this.#slowLine : this.#held;
+  }
+
+  #answered({ tenant, asker, isShort }: Omit<Question, 'start'>, isSlow: boolean, sentAt: number): void {
     const now = performance.now();
     // The thread began this question when it had answered the previous one.
     const tookMs = now - Math.max(sentAt, this.#answeredAt);
     this.#answeredAt = now;
-    account.running -= 1;
+    this.#countRunning(tenant, -1);
     if (isSlow) this.#isSlowRunning = false;
     else {
       this.#othersRunning -= 1;
       this.#asking.delete(asker);
     }
     if (!isShort && tookMs > longMs) {
-      for (const [tenant, until] of this.#slowUntil) if (until < now) this.#slowUntil.delete(tenant);
-      for (const name of [account.tenant, asker ?? account.tenant])
-        this.#slowUntil.set(name, now + tookMs * slowFactor);
+      for (const [name, until] of this.#slowUntil) if (until < now) this.#slowUntil.delete(name);
+      for (const name of [tenant, asker ?? tenant]) this.#slowUntil.set(name, now + tookMs * slowFactor);
       this.#othersUntil = now + tookMs;
     } else if (!isSlow) this.#othersAnsweredAt = now;
-    if (account.bytes === 0) this.#accounts.delete(account.tenant);
-    this.#line.delete(account);
-    if (account.waiting.size > 0) this.#line.add(account);
+    this.#queueOf(tenant).moveTenant(tenant, this.#line);
     // The slow tenants must get their turn also while others keep the thread full.
     this.#advanceSlowLine();
-    for (const next of this.#line) {
+    for (const next of this.#line.tenants()) {
       if (this.#isFull) break;
-      this.#advance(next);
+      this.#advance(next, this.#line);
     }
     this.#advanceSlowLine();
   }
 
-  #advance(account: Account): void {
-    for (const { asker, isShort } of account.waiting) {
-      if (account.running >= (isShort ? shortOnesMax : 1)) break;
-      const isSlow = !isShort && (this.#isSlow(account.tenant) || this.#isSlow(asker));
-      if (isSlow || this.#slowLine.has(account)) {
-        this.#slowLine.add(account);
-        break;
-      }
-      if (this.#isFull || this.#asking.has(asker)) {
-        this.#line.add(account);
-        return;
-      }
+  /** Starts the questions of a tenant that may start, and moves the tenant to the queue in which the next one waits. */
+  #advance(tenant: string, queue: FairQueue<Question>): void {
+    let waitsIn = this.#held;
+    for (const question of queue.itemsOf(tenant)) {
+      const { asker, isShort } = question;
+      if ((this.#running.get(tenant) ?? 0) >= (isShort ? shortOnesMax : 1)) break;
+      if (!isShort && (this.#isSlow(tenant) || this.#isSlow(asker))) waitsIn = this.#slowLine;
+      else if (this.#isFull || this.#asking.has(asker)) waitsIn = this.#line;
+      if (waitsIn !== this.#held) break;
       if (asker !== undefined) this.#asking.add(asker);
       this.#othersRunning += 1;
-      startNext(account, false);
+      this.#countRunning(tenant, 1);
+      queue.delete(tenant, question);
+      question.start(false);
     }
-    this.#line.delete(account);
+    // A tenant that goes on waiting in the line keeps its position there.
+    if (queue !== this.#line || waitsIn !== this.#line) queue.moveTenant(tenant, waitsIn);
+  }
+
+  #countRunning(tenant: string, more: 1 | -1): void {
+    const running = (this.#running.get(tenant) ?? 0) + more;
+    if (running > 0) this.#running.set(tenant, running);
+    else this.#running.delete(tenant);
   }
 
   #isSlow(name: string | undefined): boolean {
@@ -161,8 +163,7 @@ export class ThreadQueue {
 
   #advanceSlowLine(): void {
     clearTimeout(this.#timer);
-    const [account] = this.#slowLine;
-    if (account === undefined || this.#isSlowRunning || this.#isFull) return;
+    if (this.#slowLine.size === 0 || this.#isSlowRunning || this.#isFull) return;
     const areOthersBusy = this.#othersRunning + this.#line.size > 0;
     const idleAt = areOthersBusy ? Number.POSITIVE_INFINITY : this.#othersAnsweredAt + idleMs;
     const waitMs = Math.min(idleAt, this.#othersUntil) - performance.now();
@@ -170,15 +171,9 @@ export class ThreadQueue {
       this.#timer = setTimeout(() => this.#advanceSlowLine(), waitMs);
       return;
     }
-    this.#slowLine.delete(account);
+    const question = this.#slowLine.shift(this.#held)!;
     this.#isSlowRunning = true;
-    startNext(account, true);
+    this.#countRunning(question.tenant, 1);
+    question.start(true);
   }
-}
-
-function startNext(account: Account, isSlow: boolean): void {
-  const [next] = account.waiting;
-  account.waiting.delete(next!);
-  account.running += 1;
-  next!.start(isSlow);
 }
