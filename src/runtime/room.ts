@@ -2,7 +2,7 @@
 
 interface Waiting {
   readonly bytes: number;
-  readonly enter: () => void;
+  readonly resolve: (leave: () => void) => void;
 }
 
 export class Room {
@@ -20,11 +20,7 @@ export class Room {
    */
   enter(bytes: number): Promise<() => void> {
     return new Promise((resolve) => {
-      const enter = () => {
-        this.#bytes += bytes;
-        resolve(() => this.#leave(bytes));
-      };
-      this.#waiting.push({ bytes, enter });
+      this.#waiting.push({ bytes, resolve });
       this.#admit();
     });
   }
@@ -38,7 +34,9 @@ export class Room {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       if (this.#bytes > 0 && this.#bytes + next.bytes > this.#bytesMax) return;
       this.#waiting.shift();
-      next.enter();
+      const { bytes, resolve } = next;
+      this.#bytes += bytes;
+      resolve(() => this.#leave(bytes));
     }
   }
 }

@@ -13,8 +13,9 @@
 const roundsMax = 8;
 
 let waiting: (() => void)[] = [];
-/** The number of rounds of the present end; 0 outside of one. */
+/** The number of rounds of the present end. */
 let rounds = 0;
+/** Whether an end is scheduled or going on. */
 let isDue = false;
 
 /**
@@ -23,14 +24,9 @@ let isDue = false;
  */
 export function atTurnEnd(work: () => void): void {
   waiting.push(work);
-  if (isDue || rounds > 0) return;
+  if (isDue) return;
   isDue = true;
-  setImmediate(end);
-}
-
-function end(): void {
-  isDue = false;
-  runRound();
+  setImmediate(runRound);
 }
 
 function runRound(): void {
@@ -55,7 +51,6 @@ function runRound(): void {
 function goOn(): void {
   if (waiting.length > 0 && rounds < roundsMax) return runRound();
   rounds = 0;
-  if (waiting.length === 0) return;
-  isDue = true;
-  setImmediate(end);
+  isDue = waiting.length > 0;
+  if (isDue) setImmediate(runRound);
 }
