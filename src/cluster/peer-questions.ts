@@ -5,7 +5,7 @@ import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { nodeUrl, type Peer } from '../config/config.ts';
 import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
 
@@ -14,7 +14,7 @@ const attemptsMax = 8;
 
 export interface Asker {
   readonly clock: Clock;
-  readonly trust: Trust;
+  readonly trust: ConnectOptionsSource;
 }
 
 /** Asks several times, because a busy node may answer the next time. If no process listens, all attempts fail at once. */

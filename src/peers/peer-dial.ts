@@ -4,7 +4,7 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { systemTrust, type Trust } from '../runtime/certificates.ts';
+import { type ConnectOptionsSource, systemConnectOptions } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
@@ -28,7 +28,7 @@ export interface DialOptions {
   readonly prover: PeerProver;
   readonly clock: Clock;
   readonly connectMsMax: number;
-  readonly trust?: Trust | undefined;
+  readonly trust?: ConnectOptionsSource | undefined;
 }
 
 export type DialOutcome =
@@ -61,7 +61,7 @@ function offer(
   options: DialOptions,
   settled: (outcome: DialOutcome) => void,
 ): () => void {
-  const { url, invitation, prover, clock, connectMsMax, trust = systemTrust } = options;
+  const { url, invitation, prover, clock, connectMsMax, trust = systemConnectOptions } = options;
   const target = targetOf(invitation);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {

@@ -11,7 +11,7 @@
  *             not_delivered                unknown
  */
 
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { addressToDial } from './dialled-address.ts';
@@ -94,7 +94,7 @@ export interface PeerLinkOptions {
   readonly log: Log;
   readonly limits: PeerLimits;
   readonly ownUrl?: (() => string | undefined) | undefined;
-  readonly trust?: Trust | undefined;
+  readonly trust?: ConnectOptionsSource | undefined;
   readonly onMoved?: ((peer: PeerAddress) => void) | undefined;
   readonly onState: (state: LinkState) => void;
   readonly onDefect: (error: unknown) => void;

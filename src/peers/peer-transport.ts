@@ -22,7 +22,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import { type MessageHandler, PeerAcceptor, type RequestHandler } from './peer-acceptor.ts';
@@ -58,7 +58,7 @@ export interface PeerTransportOptions {
   /** The address at which other nodes reach this one, if it is known. */
   readonly ownUrl?: () => string | undefined;
   /** The authorities whose certificates peers may have. Default: those of the system. */
-  readonly trust?: Trust;
+  readonly trust?: ConnectOptionsSource;
   /** Called when a peer answers at another address than the known one. */
   readonly onMoved?: (peer: PeerAddress) => void;
   /** Called when a node that is no peer has proved the secret. Its stream is accepted if the callback adds it as a peer. */

@@ -6,7 +6,7 @@ import type { ReplicationChoice } from '../database/model.ts';
 import { replicationDefault } from '../database/replication-default.ts';
 import { lateHeader } from '../database/writing/late-revision.ts';
 import type { Digest } from '../document/graph/revision.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import type { DesignFunctions } from '../services/functions.ts';
 import type { Wholeness } from '../services/wholeness.ts';
 import { ClusterCheckpoints } from './cluster-checkpoints.ts';
@@ -28,7 +28,7 @@ export interface EndsContext {
     readonly target: string;
   }) => Readonly<Record<string, string>>;
   /** The authorities whose certificates remote servers may have. Default: those of the system. */
-  readonly trust?: Trust;
+  readonly trust?: ConnectOptionsSource;
   /** Databases that the group leads. Absent: this node writes all its databases itself. */
   readonly led?: LedDatabases;
   readonly wholeness?: Pick<Wholeness, 'admit'>;

@@ -12,7 +12,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { systemTrust, type Trust } from '../runtime/certificates.ts';
+import { type ConnectOptionsSource, systemConnectOptions } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';
 import { tlsReason } from '../runtime/tls-errors.ts';
 import { badReply, ContentFault, EndpointFault } from './endpoint.ts';
@@ -34,7 +34,7 @@ export interface HttpClientOptions {
   /** A connection that is silent for this time is closed. */
   readonly idleMs: number;
   readonly connectionsMax: number;
-  readonly trust?: Trust | undefined;
+  readonly trust?: ConnectOptionsSource | undefined;
 }
 
 export interface RemoteRequest {
@@ -81,7 +81,7 @@ export class HttpClient {
   readonly #address: RemoteAddress;
   readonly #idleMs: number;
   readonly #agents: { readonly plain: HttpAgent; readonly tls: HttpsAgent };
-  readonly #trust: Trust;
+  readonly #trust: ConnectOptionsSource;
   /** The URL of the database. A redirect changes it for all later requests, because a streamed body cannot be sent twice. */
   #base: URL;
 
@@ -96,7 +96,7 @@ export class HttpClient {
     this.#base = new URL(address.url);
     this.#idleMs = options.idleMs;
     this.#agents = { plain: new HttpAgent(settings), tls: new HttpsAgent(settings) };
-    this.#trust = options.trust ?? systemTrust;
+    this.#trust = options.trust ?? systemConnectOptions;
   }
 
   /** Sends a request and reads its JSON reply. An empty reply gives `undefined`. */

@@ -23,16 +23,16 @@ const dayMs = 24 * 60 * 60 * 1_000;
 /** A certificate should be renewed when this time is left, or a quarter of its whole time if that is less. */
 const renewalMsMax = 21 * dayMs;
 
-/** Options for requests to other servers. They are empty where the node uses the authorities and the sockets of the system. */
-export type Trust = () => {
+/** Gives the present options for a connection to another server. They are empty for the authorities and sockets of the system. */
+export type ConnectOptionsSource = () => {
   readonly secureContext?: tls.SecureContext;
   /** The file from which the context was made, for other threads. */
   readonly authorities?: Buffer;
-  /** Makes the connection in place of the caller's own agent. */
+  /** The network of a test. It makes the connection in place of the caller's own agent. */
   readonly agent?: Agent;
 };
 
-export const systemTrust: Trust = () => ({});
+export const systemConnectOptions: ConnectOptionsSource = () => ({});
 
 export interface CertificateFiles {
   readonly cert: string | undefined;
@@ -41,6 +41,7 @@ export interface CertificateFiles {
 }
 
 export interface ShownCertificate {
+  /** The certificate, followed by those of the intermediate authorities. */
   readonly cert: Buffer;
   readonly key: Buffer;
   /** Milliseconds since 1970. */
@@ -51,7 +52,7 @@ export interface ShownCertificate {
 
 interface Material {
   readonly shown: ShownCertificate | undefined;
-  readonly trusted: ReturnType<Trust> | undefined;
+  readonly trusted: ReturnType<ConnectOptionsSource> | undefined;
 }
 
 interface Means {
@@ -91,7 +92,7 @@ export class Certificates {
     this.#task.start();
   }
 
-  readonly trust: Trust = () => this.#material.trusted ?? {};
+  readonly trust: ConnectOptionsSource = () => this.#material.trusted ?? {};
 
   /** Undefined when this node speaks HTTP. */
   get shown(): ShownCertificate | undefined {

@@ -7,12 +7,12 @@ import { Agent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
-import type { Trust } from './certificates.ts';
+import type { ConnectOptionsSource } from './certificates.ts';
 
 /** `Response` throws when it gets a body with one of these status codes. */
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
 
-export function trustingFetch(trust: Trust): typeof fetch {
+export function trustingFetch(trust: ConnectOptionsSource): typeof fetch {
   const agent = new Agent({ keepAlive: true });
   return (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);

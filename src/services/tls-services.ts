@@ -1,16 +1,6 @@
 /** The certificates of a node, as the HTTP server and requests to other nodes use them. */
 
-import type { SecureContext } from 'node:tls';
-
-interface ShownCertificate {
-  /** The certificate, followed by those of the intermediate authorities. */
-  readonly cert: Buffer;
-  readonly key: Buffer;
-  /** Milliseconds since 1970. */
-  readonly validUntilMs: number;
-  /** The node asks for another certificate from this time on, in milliseconds since 1970. */
-  readonly renewFromMs: number;
-}
+import type { ConnectOptionsSource, ShownCertificate } from '../runtime/certificates.ts';
 
 export interface TlsServices {
   /** Undefined when this node speaks HTTP. */
@@ -18,6 +8,6 @@ export interface TlsServices {
   /** Whether the port accepts plain HTTP too. */
   readonly isOptional: boolean;
   /** Options for requests to other nodes, with the authorities that this node trusts. */
-  readonly trust: () => { readonly secureContext?: SecureContext };
+  readonly trust: ConnectOptionsSource;
   onRenewed(listener: (shown: ShownCertificate) => void): void;
 }

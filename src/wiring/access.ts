@@ -21,7 +21,7 @@ import { replicationChoice } from '../http/input/replication-parameters.ts';
 import type { ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
 import { isNamedAfter } from '../per-user/ownership.ts';
 import { UserDatabases, type UserDatabasesContext } from '../per-user/user-databases.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { trustingFetch } from '../runtime/trusting-fetch.ts';
@@ -48,7 +48,7 @@ interface AccessContext {
 export function createProviderTokens(
   { admins, providers, signUpByOption }: NodeSettings,
   { clock, log }: Omit<ProviderKeysContext, 'fetch'>,
-  trust: Trust,
+  trust: ConnectOptionsSource,
 ): ProviderTokens | undefined {
   const checked = checkedProviders(providers, {
     hasAdmin: admins.size > 0,

@@ -12,7 +12,7 @@ import type { NodeSettings } from '../config/config.ts';
 import { Databases } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { NodeFunctions } from '../functions/node-functions.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import { digest128 } from '../runtime/digest.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
@@ -29,7 +29,11 @@ interface Disk {
 }
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */
-export async function identify(settings: NodeSettings, disk: Disk, trust: Trust): Promise<NodeIdentity> {
+export async function identify(
+  settings: NodeSettings,
+  disk: Disk,
+  trust: ConnectOptionsSource,
+): Promise<NodeIdentity> {
   if (!settings.isInMemory) await followAdminMarker(settings);
   const diskUuid = disk.store.identity;
   const askPeer = (url: string) => askPeerUuid(url, { clock: disk.clock, trust });

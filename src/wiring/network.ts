@@ -16,7 +16,7 @@ import { isWildcard, schemeOf, shownHost } from '../http/listening.ts';
 import { Inbox } from '../peers/inbox.ts';
 import { createPeerTransport, noPeers, type PeerTransport } from '../peers/peer-transport.ts';
 import { tapHandlers, tapTransport, type Wiretap } from '../peers/wiretap.ts';
-import type { Trust } from '../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 
@@ -28,7 +28,7 @@ export interface Network {
   readonly transport: PeerTransport;
   readonly inbox: Inbox;
   readonly wiretap: Wiretap;
-  readonly trust: Trust;
+  readonly trust: ConnectOptionsSource;
   /** Undefined: this node takes no peers. */
   readonly peerSecret: string | undefined;
   /** Headers that prove this node to another one, for one request. */
@@ -52,7 +52,7 @@ export const clusterQuestion: ProvenRequest = { method: 'GET', target: '/_cluste
 export async function openNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
-  trust: Trust,
+  trust: ConnectOptionsSource,
   ports: Ports,
 ): Promise<Network> {
   const { name, secret: peerSecret = openSecret(settings) } = settings;

@@ -32,7 +32,7 @@ import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOf, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { switched } from '../../database/gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { systemTrust, type Trust } from '../../runtime/certificates.ts';
+import { type ConnectOptionsSource, systemConnectOptions } from '../../runtime/certificates.ts';
 import { lookup } from '../../runtime/name-lookups.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Timers } from '../../runtime/timers.ts';
@@ -111,7 +111,7 @@ interface Waiting {
   readonly outgoing: ClientRequest;
 }
 
-export function createForwarder(clock: Clock, trust: Trust = systemTrust): Forwarder {
+export function createForwarder(clock: Clock, trust: ConnectOptionsSource = systemConnectOptions): Forwarder {
   const settings = { keepAlive: true, scheduling: 'lifo', lookup } as const;
   const agents = { http: new HttpAgent(settings), https: new HttpsAgent(settings) };
   const watches = new Map<LeaderServices, LeaderWatch>();

@@ -7,7 +7,7 @@
  * The pulse only shortens a wait. Where it is missing, as from an idle leader, the election timeout decides.
  */
 
-import type { Trust } from '../../runtime/certificates.ts';
+import type { ConnectOptionsSource } from '../../runtime/certificates.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Thread } from '../../runtime/thread.ts';
@@ -29,14 +29,14 @@ export interface PulseDial {
 
 export interface PulseOrder {
   readonly dials: readonly PulseDial[];
-  /** See {@link Trust}. */
+  /** See {@link ConnectOptionsSource}. */
   readonly authorities: Uint8Array | undefined;
 }
 
 export interface PulseOptions {
   readonly clock: Clock;
   readonly log: Log;
-  readonly trust?: Trust | undefined;
+  readonly trust?: ConnectOptionsSource | undefined;
   readonly dials: () => readonly PulseDial[];
 }
 
