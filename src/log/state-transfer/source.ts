@@ -229,10 +229,10 @@ export class StateSource {
     if (session?.number !== number || session.next !== piece)
       throw new PeerRefusal('that state is not on its way any more');
     session.next += 1;
-    session.cancelTimer();
+    // The timer also ends a session whose piece cannot be read.
+    this.#expect(from, session);
     const result = await (session.ahead ?? session.pieces.next());
     if (result.done !== true) {
-      this.#expect(from, session);
       session.ahead = session.pieces.next();
       session.ahead.catch(() => undefined); // The error is thrown when the peer asks for that piece.
       return result.value;
@@ -262,6 +262,7 @@ export class StateSource {
 
   #expect(peer: string, session: Session): void {
     const { clock, log, settings } = this.#context;
+    session.cancelTimer();
     session.cancelTimer = clock.after(settings.idleMsMax, () => {
       if (this.#sessions.get(peer) !== session) return;
       this.#end(peer).catch((cause: unknown) =>
