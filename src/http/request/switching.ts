@@ -44,11 +44,14 @@ async function admit(exchange: Exchange, cluster: ClusterServices, name: string)
 }
 
 /** Resolves when the replica is open, or another one has taken its place. */
-export async function outcomeOf({ services }: Exchange, replica: Database): Promise<void> {
-  await replica.gate.opened().catch((cause: unknown) => {
+export async function outcomeOf({ services: { databases } }: Exchange, replica: Database): Promise<void> {
+  await replica.gate.opened().catch(async (cause: unknown) => {
     if (!isSwitched(cause)) throw cause;
+    await databases.exchanged();
+    // The retired replica stays if the disk fails while the node opens the successor.
+    if (databases.get(replica.name) === replica) throw cause;
   });
-  await services.databases.exchanged();
+  await databases.exchanged();
 }
 
 function unconfirmed(cause: unknown): never {
