@@ -1,7 +1,8 @@
-/** A node is lost during the first pause of a switch. The switch succeeds among the remaining nodes, with every document. */
+/** Switches that meet a fault at a moment which random steps rarely hit. */
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
+import { promote } from '../../src/cli/promote.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { changeMembers, promoteLearners } from './members.ts';
@@ -11,7 +12,7 @@ import type { World } from './world.ts';
 const seeds = { 'four nodes': 40, 'two regions': 11 };
 const ids = ['a', 'b', 'c'];
 
-/** What follows after the node has died. */
+/** What follows after a node has died during the first pause. */
 const losses = {
   'is removed'(world: World, host: Host, random: SeededRandom) {
     const { members } = world.cluster;
@@ -62,3 +63,35 @@ it.each([
     await expectToHold({ seed, steps: [] }, { prelude });
   },
 );
+
+it('names a cut line between the base and a node that copies, and goes on when it heals', async () => {
+  const seed = seeds['four nodes'];
+  const prelude = async (world: World) => {
+    const { cluster, network, time } = world;
+    await world.insist('admin', 'PUT /notes?strategy=multi-leader');
+    await world.insist('admin', 'PUT /notes/a', {});
+    await Operator.of(world).untilCalm();
+
+    // The leader becomes the base. The next leader reaches both ends of the cut line, so no node is silent.
+    const [base, copier, leader] = cluster.members as [Host, Host, Host];
+    await Operator.of(world).insist(promote, new SeededRandom(seed), base.name);
+    await world.ask('admin', base, 'PUT /notes/_replication', { strategy: 'single-leader' });
+    const ends = [base, copier].map(({ url }) => new URL(url).hostname);
+    const heal = network.cut((from, to) => ends.includes(from) && ends.includes(to));
+    await Operator.of(world).run(promote, leader, leader.name);
+    const shown = async () => (await world.ask('admin', leader, 'GET /notes/_replication')).json;
+
+    await time.wait(15_000);
+    // The leader rolls the switch back after five minutes of such words; see leading.test.ts.
+    expect((await shown()).switch.hindrances).toMatchObject([
+      { text: expect.stringMatching(`^${base.name} cannot gather from ${copier.name}`) },
+      { text: `${copier.name} cannot read the base's feed.` },
+    ]);
+    heal();
+    await world.eventually('the cluster recovers', async () => {
+      const { last_switch: last, switch: present } = await shown();
+      return last?.outcome === 'succeeded' ? undefined : JSON.stringify(present ?? last);
+    });
+  };
+  await expectToHold({ seed, steps: [] }, { prelude });
+});

@@ -8,6 +8,7 @@ import { addLandmark, type Landmark, thinned } from '../../replication/former-fe
 import { runInSlices } from '../../runtime/time-slices.ts';
 
 const rowsMax = 1_000;
+const comparing = "compares its feed with the base's";
 
 export interface FeedPage {
   readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
@@ -29,18 +30,14 @@ export async function readPage(base: Database, since: string): Promise<FeedPage>
 }
 
 export class Landmarks {
+  /** Why the switch has to wait. It stays undefined once the landmarks have come as far as they can. */
+  hindrance: string | undefined = comparing;
   #all: readonly Landmark[] = [];
   #since = '0';
-  #isNear = false;
   #isReading = false;
 
   get all(): readonly Landmark[] {
     return this.#all;
-  }
-
-  /** Whether the landmarks have once come as far as they can. */
-  get isNear(): boolean {
-    return this.#isNear;
   }
 
   /** @param read undefined: the base does not answer, or the switch is over */
@@ -51,10 +48,11 @@ export class Landmarks {
       for (let page = await read(this.#since); page !== undefined; page = await read(this.#since)) {
         const isHere = await runInSlices(`database:${own.name}`, this.#take(own, page));
         if (isHere) this.#since = page.since;
-        if (isHere && page.rows.length === rowsMax) continue;
-        this.#isNear = true;
-        return;
+        const isNear = !isHere || page.rows.length < rowsMax;
+        this.hindrance &&= isNear ? undefined : comparing;
+        if (isNear) return;
       }
+      this.hindrance &&= "cannot read the base's feed";
     } finally {
       this.#isReading = false;
     }

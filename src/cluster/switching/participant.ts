@@ -204,8 +204,7 @@ export class Participant {
       return 'is bootstrapping';
     if (switching === undefined) return undefined;
     const begun = this.#begun.get(name);
-    if (begun === undefined) return 'has not begun yet';
-    return begun.landmarks?.isNear === false ? "compares its feed with the base's" : undefined;
+    return begun === undefined ? 'has not begun yet' : begun.landmarks?.hindrance;
   }
 }
 

@@ -19,6 +19,7 @@
  * The core is a generator: it yields one effect at a time, and the driver resumes it with the result.
  */
 
+import { isStuckInWords } from '../../../errors/error-messages.ts';
 import type { Position } from '../../../replication/position.ts';
 import {
   isHolder,
@@ -54,7 +55,8 @@ const lookMs = 200;
 /** The rest after a failed try doubles, so that a switch that cannot succeed costs clients little. */
 const restMsMin = 500;
 const triesMax = 10;
-const silenceMsMax = 300_000;
+/** The switch is rolled back when, for so long, some node has been silent or has failed to get data from another one. */
+const stuckMsMax = 300_000;
 
 /** The longest pause of writes. Over long lines no try could end within {@link pauseMsMax}. */
 export function pauseMsOver(roundTripMs: number): number {
@@ -94,7 +96,7 @@ export type Steps<To extends Placement, Result = void> = Generator<
 /** Runs until the switch is over, or this node does not lead any more. */
 export function* leadSwitch<To extends Placement>(): Steps<To> {
   let restsUntil = 0;
-  let allHeardAt: number | undefined;
+  let stuckSince: number | undefined;
   let roundTripMs = Number.POSITIVE_INFINITY;
   for (let view = yield* look<To>(0); view !== undefined; view = yield* look<To>(lookMs)) {
     const { now, state } = view;
@@ -113,10 +115,15 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
     const standings = yield* ask<To>(nodes, { op: 'standing' }, standingMsMax);
     const heardAt = (yield* look<To>(0))?.now;
     if (heardAt === undefined) return;
-    allHeardAt = standings.size === nodes.length ? heardAt : (allHeardAt ?? now);
+    // A silent node comes first, because it makes other nodes fail.
+    const stuck =
+      nodes.find((node) => !standings.has(node)) ??
+      nodes.find((node) => isStuckInWords(standings.get(node)!.hindrance ?? ''));
+    stuckSince = stuck === undefined ? undefined : (stuckSince ?? now);
+    const overdue = heardAt - (stuckSince ?? heardAt) >= stuckMsMax ? stuck : undefined;
     // The quickest round shows the length of the lines. A slower one shows load, which must not lengthen the pause.
     roundTripMs = Math.min(roundTripMs, heardAt - now);
-    const command = nextStep({ ...view, to: state.to }, state, standings, heardAt - allHeardAt);
+    const command = nextStep({ ...view, to: state.to }, state, standings, overdue);
     if (command?.kind === 'close') {
       const pauseMs = pauseMsOver(roundTripMs);
       yield* tryOnce<To>(state.prepared, heardAt + tryShare * pauseMs);
@@ -125,17 +132,19 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
   }
 }
 
-/** The command for a switch that is copying. Undefined: the switch has to wait. */
+/**
+ * The command for a switch that is copying. Undefined: the switch has to wait.
+ * @param overdue a node that has held the switch up for too long
+ */
 function nextStep<To extends Placement>(
   situation: Situation,
   { base, prepared, to }: Switch<To>,
   standings: Standings,
-  silenceMs: number,
+  overdue: string | undefined,
 ): SwitchCommand<To> | undefined {
   const hindrances = hindrancesOf(situation, standings, base);
   const lasting = hindrances.find(
-    ({ kind }) =>
-      kind === 'owner_gone' || kind === 'no_room' || (kind === 'silent' && silenceMs >= silenceMsMax),
+    ({ kind, node }) => kind === 'owner_gone' || kind === 'no_room' || node === overdue,
   );
   if (lasting !== undefined) return { kind: 'cancel', prepared, reason: lasting.reason };
   // A silent node may have the base.

@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest';
+import { applySwitchCommand, type Switch } from '../../../replication/switch-state.ts';
+import { leadSwitch } from './leading.ts';
+import type { Standing, SwitchQuestion } from './standing.ts';
+
+const nodes = ['n1', 'n2', 'n3'];
+const minuteMs = 60_000;
+
+/**
+ * Leads a switch whose base is on n1, until it ends or twenty minutes have passed.
+ * @param differenceOf how a node differs from one that is ready; `silent`: it does not answer
+ */
+function lead(differenceOf: (node: string, now: number) => Partial<Standing> | 'silent' | undefined) {
+  const members = nodes.map((name) => ({ name, hasDocuments: true, canSwitch: true }));
+  const base = { incarnation: 'n1', place: 5, counters: '' };
+  const questions: SwitchQuestion[] = [];
+  let state: Switch = { prepared: 1, to: { strategy: 'single-leader' }, base: 'n1', tries: 0 };
+  let now = 0;
+  const answerOf = (node: string): [string, Standing][] => {
+    const difference = differenceOf(node, now);
+    const ready = { own: { ...base, incarnation: node }, copy: base, bytes: 0 };
+    return difference === 'silent' ? [] : [[node, { ...ready, ...difference }]];
+  };
+  const steps = leadSwitch();
+  for (let step = steps.next(); step.done !== true && now < 20 * minuteMs; ) {
+    const effect = step.value;
+    if (effect.kind === 'look') {
+      now += effect.afterMs;
+      step = steps.next({ from: { strategy: 'multi-leader' }, leader: 'n1', members, now, state });
+    } else if (effect.kind === 'ask') {
+      questions.push(effect.question);
+      step = steps.next(new Map(effect.nodes.flatMap(answerOf)));
+    } else {
+      const applied = applySwitchCommand(state, effect.command, now);
+      if (applied.kind !== 'changed')
+        return { last: effect.command, minutes: Math.round(now / minuteMs), questions };
+      state = applied.state;
+      step = steps.next(undefined);
+    }
+  }
+  return { last: undefined, questions };
+}
+
+describe('the leader of a switch', () => {
+  it('rolls the switch back when a node has failed to copy for five minutes', () => {
+    const hindrance = 'cannot copy from n1 (n1: link_down)';
+    expect(lead((node) => (node === 'n2' ? { hindrance } : undefined))).toMatchObject({
+      last: { kind: 'cancel', reason: `n2 ${hindrance}.` },
+      minutes: 5,
+    });
+  });
+
+  it('blames a silent node, and not the base that cannot gather from it', () => {
+    const differences = { n1: { hindrance: 'cannot gather from n2 (n2: link_down)' }, n2: 'silent' } as const;
+    expect(lead((node) => differences[node as 'n1' | 'n2'])).toMatchObject({
+      last: { kind: 'cancel', reason: expect.stringMatching(/^n2 does not answer/) },
+      minutes: 5,
+    });
+  });
+
+  it('waits for a long copy, also if that fails again and again for less than five minutes', () => {
+    const hindranceAt = (now: number) =>
+      now % (4 * minuteMs) < 3 * minuteMs
+        ? 'cannot copy from n1 (n1: link_down)'
+        : 'copies the database from n1, 7 MB so far';
+    expect(
+      lead((node, now) =>
+        node === 'n2' && now < 12 * minuteMs ? { hindrance: hindranceAt(now) } : undefined,
+      ),
+    ).toMatchObject({ last: { kind: 'succeed' }, minutes: 12 });
+  });
+});
