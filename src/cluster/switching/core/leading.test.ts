@@ -42,6 +42,12 @@ function lead(differenceOf: (node: string, now: number) => Partial<Standing> | '
 }
 
 describe('the leader of a switch', () => {
+  it('has the base gather a region from its leader, which the base has read all along', () => {
+    const own = { incarnation: 'west', place: 3, counters: '' };
+    const { questions } = lead((node) => (node === 'n1' ? undefined : { own, isFollower: node === 'n2' }));
+    expect(questions.find(({ op }) => op === 'gather')).toMatchObject({ ends: [{ node: 'n3', place: 3 }] });
+  });
+
   it('rolls the switch back when a node has failed to copy for five minutes', () => {
     const hindrance = 'cannot copy from n1 (n1: link_down)';
     expect(lead((node) => (node === 'n2' ? { hindrance } : undefined))).toMatchObject({

@@ -236,12 +236,17 @@ function* askInTry<To extends Placement>(
   return standings;
 }
 
-/** The nodes of a region share a feed, and the one that answers last may have more of it. */
+/**
+ * The nodes of a region share a feed, and the one that answers last may have more of it. Among equal ones its leader counts: the
+ * base has been reading from it, and would read all local documents of another node anew.
+ */
 function endsOf(standings: Standings): readonly FeedEnd[] {
   const ends = new Map<string, FeedEnd>();
-  for (const [node, { own }] of standings) {
+  for (const [node, { isFollower, own }] of standings) {
     const { counters: _, ...end } = own;
-    if (end.place > (ends.get(end.incarnation)?.place ?? 0)) ends.set(end.incarnation, { ...end, node });
+    const known = ends.get(end.incarnation)?.place;
+    if (end.place > (known ?? 0) || (end.place === known && !isFollower))
+      ends.set(end.incarnation, { ...end, node });
   }
   return [...ends.values()];
 }
