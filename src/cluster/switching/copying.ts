@@ -17,6 +17,7 @@ import { countersText } from '../../log/state-transfer/changes.ts';
 import { LiveCopy, type LiveCopyContext } from '../../log/state-transfer/live-copy.ts';
 import type { Position } from '../../replication/position.ts';
 import { isHolder } from '../../replication/switch-state.ts';
+import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { CopyingStanding, FeedSource, Gathering, SwitchCopying } from '../../services/switching.ts';
 
@@ -47,9 +48,9 @@ interface CopyWork {
   readonly prepared: number;
   readonly copy: LiveCopy;
   /** Holding, resuming and abandoning, one after the other. */
-  changes: Promise<void>;
-  indexed: { readonly number: number; rounds: number } | undefined;
-  isIndexing: boolean;
+  changes: Promise<unknown>;
+  readonly indexing: BackgroundTask;
+  indexed?: { readonly number: number; rounds: number };
 }
 
 export class NodeSwitchCopying implements SwitchCopying {
@@ -78,6 +79,7 @@ export class NodeSwitchCopying implements SwitchCopying {
     this.#stopFollowing?.();
     this.#stopFollowing = undefined;
     for (const name of [...this.#bases.keys()]) this.#endBase(name);
+    for (const { indexing } of this.#copies.values()) void indexing.close();
     await Promise.all([...this.#copies.values()].map((work) => this.#change(work, () => work.copy.close())));
     await this.#cleaning;
   }
@@ -165,7 +167,7 @@ export class NodeSwitchCopying implements SwitchCopying {
     }
     if (copying === undefined) return;
     if (copying.prepared !== prepared) this.#endCopy(name);
-    else this.#inBackground(this.#change(copying, () => copying.copy.resumeUnless(closed)));
+    else this.#change(copying, () => copying.copy.resumeUnless(closed)).catch(this.#report);
   }
 
   #beginBase(replica: Database, { prepared }: Switching): BaseWork {
@@ -182,7 +184,7 @@ export class NodeSwitchCopying implements SwitchCopying {
       isCompacting: true,
     };
     this.#bases.set(replica.name, work);
-    this.#inBackground(work.compactionHeld);
+    work.compactionHeld.catch(this.#report);
     return work;
   }
 
@@ -196,46 +198,39 @@ export class NodeSwitchCopying implements SwitchCopying {
     if (work === undefined) return;
     this.#bases.delete(name);
     work.gathering.stop();
-    this.#inBackground(work.compactionHeld.then((release) => release()));
+    work.compactionHeld.then((release) => release()).catch(this.#report);
   }
 
   #steerCopy(name: string, { base, prepared }: Switching, from: string): void {
     const known = this.#copies.get(name)?.copy;
     // Any node of the base's region can give the copy, so it begins anew only if that node fails.
     if (known !== undefined && known.replica.from !== from && known.isFailing) this.#endCopy(name);
-    const work = this.#copies.get(name) ?? {
+    const { clock } = this.#context;
+    const work: CopyWork = this.#copies.get(name) ?? {
       prepared,
       copy: new LiveCopy(this.#context, { from, name, incarnation: base }),
-      changes: this.#cleaning.then(() => {}),
-      indexed: undefined,
-      isIndexing: false,
+      changes: this.#cleaning,
+      indexing: new BackgroundTask({ clock, run: () => this.#index(name, work), onFailure: this.#report }),
     };
     this.#copies.set(name, work);
-    if (work.isIndexing) return;
-    work.isIndexing = true;
-    this.#inBackground(
-      this.#index(name, work).finally(() => {
-        work.isIndexing = false;
-      }),
-    );
+    work.indexing.wake();
   }
 
-  async #index(name: string, work: CopyWork): Promise<void> {
+  async #index(name: string, work: CopyWork): Promise<NextRun | undefined> {
     const { databases, indexCopy } = this.#context;
-    do {
-      const { counters, number } = work.copy.standing();
-      if (counters === undefined || number === undefined) return;
-      if (work.indexed?.number !== number) work.indexed = { number, rounds: 0 };
-      const { indexed } = work;
-      const copy = await databases.openCopy(name, { number, incarnation: work.copy.replica.incarnation });
-      await indexCopy(copy, databases.get(name));
-      indexed.rounds += 1;
-    } while (!isIndexed(work));
+    const { counters, number } = work.copy.standing();
+    if (counters === undefined || number === undefined) return undefined;
+    if (work.indexed?.number !== number) work.indexed = { number, rounds: 0 };
+    const copy = await databases.openCopy(name, { number, incarnation: work.copy.replica.incarnation });
+    await indexCopy(copy, databases.get(name));
+    work.indexed.rounds += 1;
+    return isIndexed(work) ? undefined : 'at_once';
   }
 
   #endCopy(name: string): void {
     const work = this.#copies.get(name)!;
     this.#copies.delete(name);
+    void work.indexing.close();
     this.#cleanUp(this.#change(work, () => work.copy.abandon()));
   }
 
@@ -253,17 +248,15 @@ export class NodeSwitchCopying implements SwitchCopying {
 
   /** Closing waits for this work, and so does the next copy, whose note has the same key. */
   #cleanUp(work: Promise<void>): void {
-    this.#cleaning = Promise.all([this.#cleaning, this.#inBackground(work)]);
+    this.#cleaning = Promise.all([this.#cleaning, work.catch(this.#report)]);
   }
 
-  #inBackground(work: Promise<unknown>): Promise<unknown> {
+  readonly #report = (error: unknown): void => {
     const { log, onDefect } = this.#context;
-    return work.catch((error: unknown) => {
-      if (!(error instanceof TercetError)) onDefect(error);
-      else if (this.#stopFollowing !== undefined)
-        log.warn({ err: error }, 'work on the copy for a switch failed');
-    });
-  }
+    if (!(error instanceof TercetError)) onDefect(error);
+    else if (this.#stopFollowing !== undefined)
+      log.warn({ err: error }, 'work on the copy for a switch failed');
+  };
 }
 
 function ofCopy(work: CopyWork): CopyingStanding {

@@ -6,9 +6,9 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import type { SwitchEntry } from '../../log/catalog/commands.ts';
 import type { FormerFeed } from '../../replication/former-feeds.ts';
 import { isHolder, type Succeed } from '../../replication/switch-state.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Random } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
 import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
 import {
   leadSwitch,
@@ -33,6 +33,8 @@ import { Participant, type ParticipantContext, type Roles, type ToldStanding } f
 
 type Target = Switching['to'];
 
+const afterDefect = { firstMs: pauseMsMax, holdsWakes: true };
+
 export interface SwitchesContext extends ParticipantContext {
   readonly random: Random;
   readonly log: Log;
@@ -49,11 +51,9 @@ interface Heard {
 export class Switches implements SwitchServices {
   readonly #context: SwitchesContext;
   readonly #participant: Participant;
-  readonly #underWay = new Set<string>();
-  readonly #led = new Map<string, Promise<void>>();
-  readonly #pauses = new Timers();
+  /** By the name of the database. A task has work only while this node leads, and ends with its switch. */
+  readonly #tasks = new Map<string, BackgroundTask>();
   #stops: readonly (() => void)[] = [];
-  #isClosed = false;
 
   constructor(context: SwitchesContext) {
     this.#context = context;
@@ -63,24 +63,22 @@ export class Switches implements SwitchServices {
   start(): void {
     const { cluster, databases } = this.#context;
     const onRecord = (name: string) => {
-      if (databases.replication(name).switching === undefined) this.#underWay.delete(name);
-      else this.#leadIfDue(name);
+      if (databases.replication(name).switching !== undefined && !this.#tasks.has(name)) this.#addTask(name);
+      this.#tasks.get(name)?.wake();
     };
     const onLeader = () => {
-      for (const name of this.#underWay) this.#leadIfDue(name);
+      for (const task of this.#tasks.values()) task.wake();
     };
     this.#stops = [databases.follow(onRecord), cluster.onLeaderChange(onLeader)];
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
     for (const stop of this.#stops) stop();
-    this.#pauses.fireAll();
-    await Promise.all(this.#led.values());
+    await Promise.all([...this.#tasks.values()].map((task) => task.close()));
   }
 
   underWay(): readonly string[] {
-    return [...this.#underWay];
+    return [...this.#tasks.keys()].filter((name) => this.#context.databases.replication(name).switching);
   }
 
   async survey(name: string, wished?: Target): Promise<SwitchSurvey> {
@@ -148,32 +146,26 @@ export class Switches implements SwitchServices {
       throw failure('conflict', `The switch has succeeded: the database is ${lastSwitch.to}.`);
   }
 
-  #leadIfDue(name: string): void {
-    const { cluster, onDefect } = this.#context;
-    this.#underWay.add(name);
-    if (this.#isClosed || this.#led.has(name) || !cluster.log.isLeading) return;
-    const leading = this.#lead(name)
-      .catch((error: unknown) => {
-        onDefect(error);
-        return this.#pause(pauseMsMax);
-      })
-      .then(() => {
-        this.#led.delete(name);
-        // Another switch may have begun, or this node may lead again.
-        if (this.#underWay.has(name)) this.#leadIfDue(name);
-      });
-    this.#led.set(name, leading);
+  #addTask(name: string): void {
+    const { clock, onDefect: onFailure } = this.#context;
+    const run = (): Promise<void> => this.#lead(name, task);
+    const task = new BackgroundTask({ clock, run, onFailure, backoff: afterDefect });
+    this.#tasks.set(name, task);
   }
 
-  async #lead(name: string): Promise<void> {
+  async #lead(name: string, task: BackgroundTask): Promise<void> {
     const { databases, log } = this.#context;
     const { reference, switching } = databases.replication(name);
+    if (switching === undefined) {
+      this.#tasks.delete(name);
+      return void task.close();
+    }
     const heard: Heard = { standings: new Map(), feeds: new Map() };
     const perform = async (effect: SwitchEffect<Target>) => {
       switch (effect.kind) {
         case 'look':
-          await this.#pause(effect.afterMs);
-          return this.#view(name, switching!.identity);
+          if (effect.afterMs > 0) await task.pause(effect.afterMs);
+          return task.isClosed ? undefined : this.#view(name, switching.identity);
         case 'ask':
           return this.#askAsLeader(name, effect, heard);
         case 'log': {
@@ -232,7 +224,7 @@ export class Switches implements SwitchServices {
   #view(name: string, identity: string): View<Target> | undefined {
     const { clock, cluster, databases } = this.#context;
     const state = databases.replication(name).switching;
-    if (this.#isClosed || state?.identity !== identity || !cluster.log.isLeading) return undefined;
+    if (state?.identity !== identity || !cluster.log.isLeading) return undefined;
     return { ...this.#situation(name, state.to), state, now: clock.monotonic() };
   }
 
@@ -254,10 +246,6 @@ export class Switches implements SwitchServices {
         canSwitch: member.name === self || !isEarlier(member.name),
       })),
     };
-  }
-
-  async #pause(delayMs: number): Promise<void> {
-    if (delayMs > 0 && !this.#isClosed) await this.#pauses.pause(this.#context.clock, delayMs);
   }
 }
 
