@@ -38,10 +38,10 @@ export interface SwitchSurvey {
     readonly isDropped: boolean;
     readonly isCopyWhole: boolean;
     readonly changesToGo: number | undefined;
-    readonly documents: number | undefined;
-    readonly bytes: number | undefined;
-    readonly bytesCopied: number | undefined;
-    readonly freeBytes: number | undefined;
+    readonly documents?: number;
+    readonly bytes?: number;
+    readonly bytesCopied?: number | undefined;
+    readonly freeBytes?: number | undefined;
   }[];
 }
 
@@ -69,11 +69,8 @@ export interface FeedSource {
 export interface Gathering {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
   follow(sources: readonly FeedSource[]): void;
-  /** How far the base is behind these feeds, and why it does not get on. */
-  standing(sources: readonly FeedSource[]): {
-    readonly changes: number;
-    readonly hindrance: string | undefined;
-  };
+  /** How far the base is behind the feeds that were named last, and why it does not get on. */
+  standing(): Pick<CopyingStanding, 'changesToGather' | 'hindrance'>;
   /** Gathers up to these ends, and no other feed any more. False: a node has failed, or its feed does not have that end. */
   through(ends: readonly (FeedSource & Position)[]): Promise<boolean>;
   /** Work that has begun ends at its next step. */

@@ -39,7 +39,6 @@ interface BaseWork {
   readonly prepared: number;
   readonly replica: Database;
   readonly gathering: Gathering;
-  sources: readonly FeedSource[];
   readonly compactionHeld: Promise<() => void>;
   isCompacting: boolean;
 }
@@ -91,11 +90,8 @@ export class NodeSwitchCopying implements SwitchCopying {
     const isIdle = isLogged(databases.replication(name)) || switching?.closed !== undefined;
     if (switching === undefined || isIdle || this.#stopFollowing === undefined) return;
     const replica = databases.get(name);
-    if (baseNode === self) {
-      const work = this.#bases.get(name) ?? this.#beginBase(replica, switching);
-      work.sources = sources;
-      work.gathering.follow(sources);
-    } else this.#endBase(name);
+    if (baseNode !== self) this.#endBase(name);
+    else (this.#bases.get(name) ?? this.#beginBase(replica, switching)).gathering.follow(sources);
     if (replica.incarnation !== switching.base && isHolder(switching.to, self))
       this.#steerCopy(name, switching, baseNode);
     // A node that began with an empty disk may have got the base's feed from its region since.
@@ -105,7 +101,7 @@ export class NodeSwitchCopying implements SwitchCopying {
   standing(name: string): CopyingStanding {
     const { databases } = this.#context;
     const [base, copying] = [this.#bases.get(name), this.#copies.get(name)];
-    const standing = (base && this.#ofBase(base)) ?? (copying && ofCopy(copying)) ?? {};
+    const standing = (base && ofBase(base)) ?? (copying && ofCopy(copying)) ?? {};
     if ((databases.get(name).leaderless?.counts().quarantined ?? 0) === 0) return standing;
     return {
       ...standing,
@@ -176,7 +172,6 @@ export class NodeSwitchCopying implements SwitchCopying {
       prepared,
       replica,
       gathering: beginGathering(replica, identityOf(databases, replica.name)),
-      sources: [],
       // A compaction shortens histories without a change in the feed, so equal places would not mean equal replicas.
       compactionHeld: replica.holdCompaction().finally(() => {
         work.isCompacting = false;
@@ -186,11 +181,6 @@ export class NodeSwitchCopying implements SwitchCopying {
     this.#bases.set(replica.name, work);
     work.compactionHeld.catch(this.#report);
     return work;
-  }
-
-  #ofBase({ gathering, isCompacting, sources }: BaseWork): CopyingStanding {
-    const { changes: changesToGather, hindrance } = gathering.standing(sources);
-    return { changesToGather, hindrance: isCompacting ? 'waits for the end of a compaction' : hindrance };
   }
 
   #endBase(name: string): void {
@@ -257,6 +247,10 @@ export class NodeSwitchCopying implements SwitchCopying {
     else if (this.#stopFollowing !== undefined)
       log.warn({ err: error }, 'work on the copy for a switch failed');
   };
+}
+
+function ofBase({ gathering, isCompacting }: BaseWork): CopyingStanding {
+  return { ...gathering.standing(), ...(isCompacting && { hindrance: 'waits for the end of a compaction' }) };
 }
 
 function ofCopy(work: CopyWork): CopyingStanding {

@@ -131,17 +131,14 @@ export class Switches implements SwitchServices {
   async cancel(name: string): Promise<void> {
     const { cluster, databases } = this.#context;
     cluster.log.requireLeading();
-    const now = () => databases.replication(name);
-    const identity = now().switching?.identity;
+    let { lastSwitch, reference, switching } = databases.replication(name);
+    const identity = switching?.identity;
     if (identity === undefined) throw noSwitch();
     // The leader may prepare the switch anew before the entry counts.
-    for (
-      let { reference, switching } = now();
-      switching?.identity === identity;
-      { reference, switching } = now()
-    )
+    while (switching?.identity === identity) {
       await this.#log(name, { database: reference!, step: { kind: 'cancel', prepared: switching.prepared } });
-    const { lastSwitch } = now();
+      ({ lastSwitch, reference, switching } = databases.replication(name));
+    }
     if (lastSwitch?.identity === identity && lastSwitch.takenBack === undefined)
       throw failure('conflict', `The switch has succeeded: the database is ${lastSwitch.to}.`);
   }
@@ -280,20 +277,10 @@ function nodesOf(
     return isHolder(situation.to, node) ? 'keeps' : 'drops';
   };
   return confirmers(situation).map((node) => {
-    const { bytes, bytesCopied, copy, documents, freeBytes } = standings.get(node) ?? {};
+    const { copy, ...sizes } = standings.get(node) ?? {};
     const isDropped = isHolder(situation.from, node) && !isHolder(situation.to, node);
     const isCopyWhole = (copy?.place ?? 0) > 0;
-    return {
-      node,
-      role: roleOf(node),
-      isDropped,
-      isCopyWhole,
-      changesToGo: toGo.get(node),
-      documents,
-      bytes,
-      bytesCopied,
-      freeBytes,
-    };
+    return { ...sizes, node, role: roleOf(node), isDropped, isCopyWhole, changesToGo: toGo.get(node) };
   });
 }
 

@@ -15,8 +15,7 @@ export function applySwitchEntry(present: Replication, entry: SwitchEntry, index
   const applied = applySwitchCommand(switching, step, index);
   if (applied.kind === 'ignored') return applied;
   if (applied.kind === 'changed') {
-    const begun = switching ?? { ...plan!, startedAtMs: atMs };
-    const { identity, resolver, startedAtMs } = begun;
+    const { identity, resolver, startedAtMs } = switching ?? { ...plan!, startedAtMs: atMs };
     const replication = { ...present, switching: { ...applied.state, identity, resolver, startedAtMs } };
     return { kind: 'configured', replication };
   }

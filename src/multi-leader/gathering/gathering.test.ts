@@ -83,7 +83,7 @@ describe('the base of a switch', () => {
             }
             while (!(await gathering.through(ends()))) expect(reader.defects).toEqual([]);
             for (const other of others) expect(await lackedBy(base, other)).toEqual([]);
-            expect(gathering.standing(ends())).toEqual({ changes: 0, hindrance: undefined });
+            expect(gathering.standing()).toEqual({ changesToGather: 0, hindrance: undefined });
             // Nothing is left that could change the base after it has told its place.
             const { place } = base;
             while (!(await gathering.through(ends())));
@@ -109,7 +109,7 @@ describe('the base of a switch', () => {
     const deep = { ...arrival('deep', 1, ['a'.repeat(32)]), body };
     await others[0]!.insert([deep]);
     expect(await gathering.through(ends())).toBe(false);
-    expect(gathering.standing(ends()).hindrance).toMatch(/cannot gather from 0 .*"deep".*nested too deeply/);
+    expect(gathering.standing().hindrance).toMatch(/cannot gather from 0 .*"deep".*nested too deeply/);
     await others[0]!.purge(new Map([['deep', [deep.revision]]]));
     while (!(await gathering.through(ends())));
     close();

@@ -45,6 +45,7 @@ export class BaseGathering implements Gathering {
   readonly #base: Base;
   /** By incarnation. */
   readonly #feeds = new Map<string, GatheredFeed>();
+  #namedLast: readonly FeedSource[] = [];
 
   constructor(context: GatheringContext, base: Base) {
     this.#context = context;
@@ -52,6 +53,7 @@ export class BaseGathering implements Gathering {
   }
 
   follow(sources: readonly FeedSource[]): void {
+    this.#namedLast = sources;
     for (const source of sources) {
       const known = this.#feeds.get(source.incarnation);
       if (source.incarnation === this.#base.replica.incarnation || known?.node === source.node) continue;
@@ -60,13 +62,10 @@ export class BaseGathering implements Gathering {
     }
   }
 
-  standing(sources: readonly FeedSource[]): {
-    readonly changes: number;
-    readonly hindrance: string | undefined;
-  } {
-    const feeds = this.#feedsOf(sources);
+  standing(): ReturnType<Gathering['standing']> {
+    const feeds = this.#namedLast.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
     return {
-      changes: feeds.reduce((sum, { pending }) => sum + pending, 0),
+      changesToGather: feeds.reduce((sum, { pending }) => sum + pending, 0),
       hindrance: feeds.map((feed) => feed.hindrance()).find((text) => text !== undefined),
     };
   }
@@ -85,10 +84,6 @@ export class BaseGathering implements Gathering {
 
   stop(): void {
     for (const feed of this.#feeds.values()) void feed.stop();
-  }
-
-  #feedsOf(sources: readonly FeedSource[]): readonly GatheredFeed[] {
-    return sources.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
   }
 }
 
