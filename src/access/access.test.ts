@@ -132,6 +132,16 @@ describe('Basic auth', () => {
     await expect(login(basic('anna', 'new'))).rejects.toMatchObject({ status: 401 });
   });
 
+  test('a password that is replaced while it is being checked opens no session', async () => {
+    const { access, setUser, users } = await openAccess();
+    await setUser('anna', 'new');
+    const [[id, replaced]] = [...users] as [[string, DocumentRevision]];
+    await setUser('anna', 'old');
+    const opening = access.openSession('anna', 'old', nothing.remoteAddress);
+    users.set(id, replaced);
+    await expect(opening).rejects.toMatchObject({ status: 401 });
+  });
+
   test('gives no user the role of an admin, whatever their document says', async () => {
     const { login, setUser } = await openAccess();
     await setUser('anna', 'x', ['_admin', 'staff']);

@@ -69,15 +69,21 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
     return account;
   };
   /**
-   * A user may have signed up, or changed the password, a moment ago at another node. So a login that fails is
-   * checked again after catching up.
+   * Checks again if the account has another password afterwards. The password may have been replaced during the slow check, and the
+   * old one must not open a session then. A user may also have signed up, or changed the password, a moment ago at another node.
    */
-  const checkTwice = async (login: Login, address: string, key: string, account: Account | undefined) => {
+  const checkLatest = async (
+    login: Login,
+    address: string,
+    key: string,
+    account: Account | undefined,
+  ): Promise<Account> => {
     const checked = await checkSlowly(login, address, key, account);
-    if (checked !== undefined || catchUp === undefined) return checked;
-    await catchUp();
-    const now = find(login.name);
-    return now?.state === account?.state ? undefined : checkSlowly(login, address, key, now);
+    if (checked === undefined) await catchUp?.();
+    const latest = find(login.name);
+    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(login, address, key, latest);
+    if (checked === undefined || latest === undefined) throw wrongLogin();
+    return latest;
   };
   return {
     /** Answers at once, without a promise, when the login is remembered. */
@@ -86,10 +92,7 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
       const account = find(login.name);
       const key = verified.keyOf(login.name, login.password);
       if (account !== undefined && verified.knows(key, account.state)) return principalOf(account, by);
-      return checkTwice(login, address, key, account).then((checked) => {
-        if (checked === undefined) throw wrongLogin();
-        return principalOf(checked, by);
-      });
+      return checkLatest(login, address, key, account).then((latest) => principalOf(latest, by));
     },
   };
 }
