@@ -9,6 +9,7 @@ import { Cluster } from '../../src/cluster/cluster.ts';
 import { limits } from '../../src/config/config.ts';
 import { strategyNames } from '../../src/config/strategies.ts';
 import { failure } from '../../src/errors/errors.ts';
+import { UserUpkeep } from '../../src/per-user/user-upkeep.ts';
 import { DeletedAccounts } from '../../src/sharing/deleted-accounts.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { eventually, openWorld } from './replication-world.ts';
@@ -507,6 +508,19 @@ describe('an account that is deleted', () => {
     expect(await world.people(db)).toHaveProperty(emil);
     await world.addAccount(emil);
     expect(await world.people(db)).toEqual({ [anna]: 'manage' });
+  });
+
+  test('does not come back by a change of its password that was under way', async () => {
+    const hana = await world.addAccount('hana', ['staff']);
+    const path = `/_users/org.couchdb.user:${hana}`;
+    // The leader calls this after it has checked the edit, and before it hashes the password.
+    const checked = vi
+      .spyOn(UserUpkeep.prototype, 'beforeChange')
+      .mockImplementationOnce(() => deleteAccount(hana));
+    onTestFinished(() => checked.mockRestore());
+    const withoutRevision = { name: hana, type: 'user', roles: ['staff'], password: 'new' };
+    expect(await world.status(hana, `PUT ${path}`, withoutRevision)).toBe(409);
+    expect(await world.status('root', `GET ${path}`)).toBe(404);
   });
 
   test('leaves its databases once, so that an admin can give a right back', async () => {

@@ -99,7 +99,13 @@ export async function admit(
     ...(parsed.revision === undefined ? {} : { _rev: parsed.revision }),
     ...(parsed.deleted ? { _deleted: true } : {}),
   };
+  // The hook allows a user to change the present document. An edit of any other base could follow a deletion that comes meanwhile.
+  const mayUndoDeletion =
+    !exchange.principal.isAdmin &&
+    (parsed.revision === undefined ||
+      database.revisionsDifference(new Map([[id, [parsed.revision]]])).size > 0);
   const edited = await hooks.beforeEdit(edit, exchange.principal);
+  if (mayUndoDeletion) throw failure('conflict');
   return { id, parsed: parseIncoming(exchange, edited, await longBody(exchange, edited)) };
 }
 
