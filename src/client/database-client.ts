@@ -37,7 +37,7 @@ import type {
   Written,
 } from './shapes.ts';
 import { askBy } from './shared-feed.ts';
-import { invite, leave, ownName, people, setRight, withdraw } from './sharing.ts';
+import { invite, ownName, people, setRight, withdraw } from './sharing.ts';
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-shapes.ts';
 import type { Together } from './together.ts';
 import { runTransaction } from './transaction.ts';
@@ -411,7 +411,7 @@ export class DatabaseClient<Body extends object> {
   async leave(options: Call = {}): Promise<void> {
     callTakes(options);
     const [ask, left] = [askBy(this.#target.calls), this.#target.calls.begin(options)];
-    await leave(ask, this.name, await ownName(ask, left()), left());
+    await setRight(ask, this.name, { person: await ownName(ask, left()), right: 'none' }, left());
   }
 
   #json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {

@@ -82,11 +82,6 @@ export async function setRight(
   );
 }
 
-export async function leave(ask: Ask, database: string, person: string, call: Call): Promise<void> {
-  // The repeat of a request that was done finds a stranger.
-  await setRight(ask, database, { person, right: 'none' }, call).catch(unless(403));
-}
-
 /** The name of the person whom the nodes see. @throws RequestError 401 */
 export async function ownName(ask: Ask, call: Call): Promise<string> {
   const { userCtx } = await ask<{ userCtx: { name: string | null } }>('GET', '/_session', call);

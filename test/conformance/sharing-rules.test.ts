@@ -182,6 +182,16 @@ describe('requests', () => {
     expect([losses, await world.people(db)]).toEqual([-1, { [anna]: 'manage' }]);
   });
 
+  test("the client's `leave` fails when the person keeps the right, and may be repeated", async () => {
+    const { anna, db } = await shared();
+    const [ben, cleo] = [await world.guest(anna, db, 'write'), world.person()];
+    const security = await world.must('root', `GET /${db}/_security`);
+    await world.must('root', `PUT /${db}/_security`, { ...security, admins: { names: [cleo] } });
+    await expect(clientOf(cleo).database(db).leave()).rejects.toMatchObject({ status: 403 });
+    for (const _ of ['leaving', 'its repeat']) await clientOf(ben).database(db).leave();
+    expect(await world.people(db)).toEqual({ [anna]: 'manage', [cleo]: 'admin' });
+  });
+
   test('a maker who was removed hears that the database still counts, and is not hers', async () => {
     await world.setTemplate('single', { databases_max: 1 });
     const anna = world.person();

@@ -4,7 +4,7 @@ import { callTakes } from '../../client/options.ts';
 import { databasePath } from '../../client/paths.ts';
 import type { Call } from '../../client/shapes.ts';
 import { nobody, partsOf } from '../../client/shared-names.ts';
-import { invite, join, leave, people, setRight, signedIn, unless, withdraw } from '../../client/sharing.ts';
+import { invite, join, people, setRight, signedIn, unless, withdraw } from '../../client/sharing.ts';
 import type { SharedDatabase } from '../../client/sharing-shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
 import { Listeners } from '../ports/listeners.ts';
@@ -123,20 +123,17 @@ export class Sharing extends Listeners {
       await createIfNew({ ...this.#shared, user: list.user, database: name, signal: call.signal });
       return list;
     };
+    const changeRight: SharingCalls['setRight'] = async (person, right, call = {}) => {
+      const list = await ready(call);
+      await setRight(list.ask, name, { person, right }, call);
+      if (person === list.user) await list.refresh().catch(this.#shared.onFault);
+    };
     return {
       invite: async (options = {}) => invite((await ready(options)).ask, name, options),
       withdraw: async (id, call = {}) => withdraw((await ready(call)).ask, name, id, call),
       people: async (call = {}) => people((await ready(call)).ask, name, call),
-      setRight: async (person, right, call = {}) => {
-        const list = await ready(call);
-        await setRight(list.ask, name, { person, right }, call);
-        if (person === list.user) await list.refresh().catch(this.#shared.onFault);
-      },
-      leave: async (call = {}) => {
-        const list = await ready(call);
-        await leave(list.ask, name, list.user!, call);
-        await list.refresh().catch(this.#shared.onFault);
-      },
+      setRight: changeRight,
+      leave: async (call) => changeRight(signedIn(this.#list.user), 'none', call),
       move: (id, target, call = {}) =>
         move({ id, from: database, target, opened: this.#shared.opened }, call),
     };
