@@ -54,8 +54,11 @@ export interface RightChanges {
   ): Promise<void>;
   /** Takes a name out of all shared databases. */
   leaveAll(name: string, by: Person): Promise<void>;
-  /** Replaces a whole `_security`, between the other changes of that database. The caller has checked the right. */
-  setSecurity(database: Database, security: SecurityObject): Promise<void>;
+  /** Replaces the `_security` of any database, between its other changes. `next` checks the right, and gives undefined for no change. */
+  changeSecurity(
+    database: Database,
+    next: (latest: SecurityObject) => SecurityObject | undefined,
+  ): Promise<void>;
 }
 
 export interface SharingServices {

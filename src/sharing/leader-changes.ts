@@ -179,8 +179,11 @@ export class LeaderChanges implements RightChanges {
     });
   }
 
-  setSecurity(database: Database, security: SecurityObject): Promise<void> {
-    return this.#locked(database.name, () => database.setSecurity(security));
+  changeSecurity(database: Database, next: Parameters<RightChanges['changeSecurity']>[1]): Promise<void> {
+    return this.#locked(database.name, async () => {
+      const security = next(database.security());
+      if (security !== undefined) await database.setSecurity(security);
+    });
   }
 
   /** @param person somebody whom the change may add */

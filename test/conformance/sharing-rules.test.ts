@@ -8,7 +8,9 @@ import { connect, connectReplicas } from '../../src/client/client.ts';
 import { Cluster } from '../../src/cluster/cluster.ts';
 import { limits } from '../../src/config/config.ts';
 import { strategyNames } from '../../src/config/strategies.ts';
+import { Database } from '../../src/database/database.ts';
 import { failure } from '../../src/errors/errors.ts';
+import { IdLocks } from '../../src/log/writes/id-locks.ts';
 import { UserUpkeep } from '../../src/per-user/user-upkeep.ts';
 import { DeletedAccounts } from '../../src/sharing/deleted-accounts.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
@@ -41,6 +43,30 @@ function clientOf(who: string, send = fetch) {
 }
 
 const userDatabase = (name: string) => `userdb-${Buffer.from(name).toString('hex')}`;
+
+/**
+ * Holds the next change of a database's `_security` just before the leader logs it, and begins `rival` then. The change goes on when
+ * the rival waits for the database, or has stored a `_security` of its own.
+ */
+function duringNextChange<Result>(db: string, rival: () => Promise<Result>): Promise<Result> {
+  const { setSecurity } = Database.prototype;
+  const [locking, storing] = [
+    vi.spyOn(IdLocks.prototype, 'acquire'),
+    vi.spyOn(Database.prototype, 'setSecurity'),
+  ];
+  onTestFinished(() => [locking, storing].forEach((spy) => void spy.mockRestore()));
+  let changes = 0;
+  return new Promise((resolve) => {
+    storing.mockImplementation(async function (this: Database, security) {
+      if (this.name === db && ++changes === 1) {
+        locking.mockClear();
+        resolve(rival());
+        await vi.waitUntil(() => changes > 1 || locking.mock.calls.some(([[id]]) => id === db), patience);
+      }
+      return setSecurity.call(this, security);
+    });
+  });
+}
 
 describe('templates', () => {
   test.each([
@@ -331,6 +357,15 @@ describe('server admins', () => {
       }
     },
   );
+
+  test('remove a database admin for good, also while he writes the `_security`', async () => {
+    const [{ anna, db }, ben] = [await shared(), world.person()];
+    const security = { ...(await world.must('root', `GET /${db}/_security`)), admins: { names: [ben] } };
+    await world.must('root', `PUT /${db}/_security`, security);
+    const ofBen = duringNextChange(db, () => world.status(ben, `PUT /${db}/_security`, security));
+    expect([await world.setRight('root', db, ben, 'none'), await ofBen]).toEqual([200, 403]);
+    expect(await world.people(db)).toEqual({ [anna]: 'manage' });
+  });
 
   test('see all databases of a person, and the owner of a private one', async () => {
     const [{ anna, db }, cleo] = [await shared(), await world.addAccount('cleo', ['family'])];

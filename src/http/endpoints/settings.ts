@@ -1,6 +1,6 @@
 /** A database's settings and upkeep: `_security`, `_revs_limit`, `_purged_infos_limit`, `_compact`, `_purge` ... */
 
-import { includes, isPublic, rightOf } from '../../access/database-security.ts';
+import { includes, isPublic, requireDatabaseAdmin, rightOf } from '../../access/database-security.ts';
 import { limits } from '../../config/config.ts';
 import { isLogged } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
@@ -50,8 +50,12 @@ export async function setSecurity(exchange: Exchange, database: Database): Promi
   const security = parseSecurity(body);
   const bytesOf = (object: SecurityObject) => Buffer.byteLength(writeJsonText(object));
   requireSmallRecord(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
-  await (exchange.services.sharing?.changes.setSecurity(database, security) ??
-    database.setSecurity(security));
+  // The change before this one may take the sender's right away.
+  const next = (latest: SecurityObject) => {
+    requireDatabaseAdmin(exchange.principal, latest);
+    return security;
+  };
+  await (exchange.services.sharing?.changes.changeSecurity(database, next) ?? database.setSecurity(security));
   // No list of misspellings is complete, and an app may keep members of its own here.
   if (isPublic(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
     exchange.services.warn?.(
