@@ -24,6 +24,12 @@ async function opened(settings: Record<string, string> = {}) {
     const upkeep = new UserUpkeep({
       cluster,
       databases,
+      changes: {
+        async changeSecurity(database, next) {
+          const security = next(database.security());
+          if (security !== undefined) await database.setSecurity(security);
+        },
+      },
       section: () => perUserSection(new Map(Object.entries({ enable: 'true', ...settings })), undefined),
       replicationOf: () => replicationDefault,
       clock: { ...systemClock, after },

@@ -28,6 +28,7 @@ import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
+import type { RightChanges } from '../services/sharing.ts';
 import { databaseOf, type OwnerRight, withoutUser, withUser } from './ownership.ts';
 
 const checkpointId = '_local/tercet-per-user';
@@ -54,6 +55,7 @@ interface Checkpoint {
 export interface UserUpkeepContext {
   readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
   readonly databases: Databases;
+  readonly changes: Pick<RightChanges, 'changeSecurity'>;
   readonly section: () => PerUserSection;
   /** The usual settings of a strategy for the present members. */
   readonly replicationOf: (strategy: string) => ReplicationChoice;
@@ -119,7 +121,7 @@ export class UserUpkeep extends BackgroundTask {
 
   /** Rule 5. @throws TercetError */
   async settlePerson(person: string): Promise<void> {
-    const { cluster, databases, section } = this.#context;
+    const { changes, cluster, databases, section } = this.#context;
     const unlock = await this.#locks.acquire([person]);
     try {
       cluster.log.requireLeading();
@@ -127,9 +129,8 @@ export class UserUpkeep extends BackgroundTask {
       const { database_prefix: prefix, member_only: isMemberOnly, strategy } = section();
       const name = databaseOf(prefix, person);
       if (!databases.has(name)) await this.#create(name, strategy);
-      const database = databases.get(name);
-      const security = withUser(database.security(), person, isMemberOnly === 'true' ? 'member' : 'admin');
-      if (security !== undefined) await database.setSecurity(security);
+      const right = isMemberOnly === 'true' ? 'member' : 'admin';
+      await changes.changeSecurity(databases.get(name), (latest) => withUser(latest, person, right));
     } finally {
       unlock();
     }
@@ -199,7 +200,7 @@ export class UserUpkeep extends BackgroundTask {
     users: Database,
     { name, user }: { readonly user: string; readonly name: string },
   ): Promise<void> {
-    const { databases, section } = this.#context;
+    const { changes, databases, section } = this.#context;
     const { member_only: isMemberOnly, strategy } = section();
     const right = isMemberOnly === 'true' ? 'member' : 'admin';
     const id = grantId(user);
@@ -209,23 +210,19 @@ export class UserUpkeep extends BackgroundTask {
     const isLowered = known?.right === 'admin' && right === 'member';
     if (!isNew && !isLowered && recorded !== undefined) return;
     if (isNew && !databases.has(name)) await this.#create(name, strategy);
-    const isAdmin = databases.has(name) && databases.get(name).security().admins.names.includes(user);
-    if (isNew || (isLowered && isAdmin)) {
-      const database = databases.get(name);
-      const security = withUser(database.security(), user, right);
-      if (security !== undefined) await database.setSecurity(security);
-    }
+    if (isNew || (isLowered && databases.has(name)))
+      await changes.changeSecurity(databases.get(name), (latest) =>
+        isNew || latest.admins.names.includes(user) ? withUser(latest, user, right) : undefined,
+      );
     const grant: Grant = { database: name, right, incarnation: users.incarnation };
     await users.replaceLocal({ id, named: undefined, body: Buffer.from(JSON.stringify(grant)) });
   }
 
   async #takeAway({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
-    const { cluster, databases, section } = this.#context;
+    const { changes, cluster, databases, section } = this.#context;
     if (!databases.has(name)) return;
     if (section().delete_dbs === 'true') return cluster.deleteDatabase(name);
-    const database = databases.get(name);
-    const security = withoutUser(database.security(), user);
-    if (security !== undefined) await database.setSecurity(security);
+    await changes.changeSecurity(databases.get(name), (latest) => withoutUser(latest, user));
   }
 
   async #create(name: string, strategy: string): Promise<void> {

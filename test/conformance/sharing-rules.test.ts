@@ -568,6 +568,15 @@ describe('an account that is deleted', () => {
     expect(await world.status('root', `GET ${path}`)).toBe(404);
   });
 
+  test('leaves its private database, also while an admin gives somebody a right there', async () => {
+    const [ida, ben] = [await world.addAccount('ida'), world.person()];
+    const db = userDatabase(ida);
+    await world.must(ida, `GET /${db}`);
+    const deleted = duringNextChange(db, () => deleteAccount(ida));
+    await Promise.all([world.setRight('root', db, ben, 'read'), deleted]);
+    await expect.poll(() => world.people(db), patience).toEqual({ [ben]: 'read' });
+  });
+
   test('leaves its databases once, so that an admin can give a right back', async () => {
     const { db } = await shared();
     const gina = await world.addAccount('gina');
