@@ -14,25 +14,21 @@
  *    database is missing or nobody has written its settings.
  */
 
+import { readUserChanges, type UserChangesContext, UserChangesTask } from '../access/user-changes-task.ts';
 import { userIdPrefix } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
 import type { PerUserSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
-import type { Databases } from '../database/databases.ts';
 import type { ReplicationChoice } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { IdLocks } from '../log/writes/id-locks.ts';
-import { BackgroundTask } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { RightChanges } from '../services/sharing.ts';
 import { databaseOf, type OwnerRight, withoutUser, withUser } from './ownership.ts';
 
 const checkpointId = '_local/tercet-per-user';
-const usersPerCheckpoint = 500;
 /** Users that share round trips of the log. Writes of clients wait behind their entries, so they are few. */
 const usersAtOnce = 32;
 /** Each commit of `_users` wakes the task, and each retry goes through all users since the checkpoint. */
@@ -52,49 +48,19 @@ interface Checkpoint {
   readonly earlier?: Pick<Checkpoint, 'rules' | 'sequence'>;
 }
 
-export interface UserUpkeepContext {
+export interface UserUpkeepContext extends UserChangesContext {
   readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
-  readonly databases: Databases;
   readonly changes: Pick<RightChanges, 'changeSecurity'>;
   readonly section: () => PerUserSection;
   /** The usual settings of a strategy for the present members. */
   readonly replicationOf: (strategy: string) => ReplicationChoice;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
-export class UserUpkeep extends BackgroundTask {
-  readonly #context: UserUpkeepContext;
+export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
   readonly #locks = new IdLocks();
-  #listeners: readonly (() => void)[] = [];
 
   constructor(context: UserUpkeepContext) {
-    super({
-      clock: context.clock,
-      run: () =>
-        this.#readChanges().catch((cause: unknown) => {
-          // The next leader does the rest.
-          if (this.#mayWork()) throw cause;
-        }),
-      onFailure: (err) =>
-        context.log.warn({ err }, 'the database of a user cannot be created or changed yet'),
-      backoff,
-    });
-    this.#context = context;
-  }
-
-  override start(): void {
-    const { cluster, databases } = this.#context;
-    this.#listeners = [
-      cluster.onLeaderChange(() => this.wake()),
-      databases.onCommit((name) => name === '_users' && this.wake()),
-    ];
-    this.wake();
-  }
-
-  override close(): Promise<void> {
-    for (const stop of this.#listeners) stop();
-    return super.close();
+    super(context, backoff, 'the database of a user cannot be created or changed yet');
   }
 
   /** Whether the user exists, and has changed since the checkpoint. Every node can tell this. */
@@ -110,7 +76,7 @@ export class UserUpkeep extends BackgroundTask {
 
   /** Whether the person of an identity provider lacks the database, or has more rights in it than the settings allow. */
   isPersonDue(person: string): boolean {
-    const { databases, section } = this.#context;
+    const { databases, section } = this.context;
     const { database_prefix: prefix, enable, member_only: isMemberOnly } = section();
     if (enable !== 'true') return false;
     const name = databaseOf(prefix, person);
@@ -121,7 +87,7 @@ export class UserUpkeep extends BackgroundTask {
 
   /** Rule 5. @throws TercetError */
   async settlePerson(person: string): Promise<void> {
-    const { changes, cluster, databases, section } = this.#context;
+    const { changes, cluster, databases, section } = this.context;
     const unlock = await this.#locks.acquire([person]);
     try {
       cluster.log.requireLeading();
@@ -180,7 +146,7 @@ export class UserUpkeep extends BackgroundTask {
   }
 
   async #settle(user: string): Promise<void> {
-    const { cluster, log, section } = this.#context;
+    const { cluster, log, section } = this.context;
     cluster.log.requireLeading();
     const users = this.#users();
     if (users === undefined) return;
@@ -200,7 +166,7 @@ export class UserUpkeep extends BackgroundTask {
     users: Database,
     { name, user }: { readonly user: string; readonly name: string },
   ): Promise<void> {
-    const { changes, databases, section } = this.#context;
+    const { changes, databases, section } = this.context;
     const { member_only: isMemberOnly, strategy } = section();
     const right = isMemberOnly === 'true' ? 'member' : 'admin';
     const id = grantId(user);
@@ -219,14 +185,14 @@ export class UserUpkeep extends BackgroundTask {
   }
 
   async #takeAway({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
-    const { changes, cluster, databases, section } = this.#context;
+    const { changes, cluster, databases, section } = this.context;
     if (!databases.has(name)) return;
     if (section().delete_dbs === 'true') return cluster.deleteDatabase(name);
     await changes.changeSecurity(databases.get(name), (latest) => withoutUser(latest, user));
   }
 
   async #create(name: string, strategy: string): Promise<void> {
-    const { cluster, replicationOf } = this.#context;
+    const { cluster, replicationOf } = this.context;
     await cluster.createDatabase(name, replicationOf(strategy)).catch((cause: unknown) => {
       // An admin has created the database at the same moment.
       if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
@@ -234,27 +200,23 @@ export class UserUpkeep extends BackgroundTask {
   }
 
   /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may make the room that is missing. */
-  async #readChanges(): Promise<void> {
-    const users = this.#users();
-    if (users === undefined || !this.#mayWork()) return;
+  protected async readChanges(users: Database): Promise<void> {
+    if (this.#users() === undefined) return;
     const rules = this.#rules();
-    const mayGoOn = () => this.#mayWork() && this.#users() === users && this.#rules() === rules;
+    const mayGoOn = () => this.mayWork() && this.#users() === users && this.#rules() === rules;
     let failed: unknown;
-    let page = await changedUsers(users, this.#checkpoint(users));
-    while (page !== undefined) {
-      const { names, sequence } = page;
+    for await (const { changed, sequence } of readUserChanges(users, this.#checkpoint(users))) {
       let isCutShort = false;
-      await eachSideBySide(names, usersAtOnce, async (user) => {
+      await eachSideBySide(changed, usersAtOnce, async ({ name }) => {
         isCutShort ||= !mayGoOn();
         if (isCutShort) return;
-        await this.settle(user).catch((cause: unknown) => {
+        await this.settle(name).catch((cause: unknown) => {
           failed ??= cause;
         });
       });
       if (isCutShort || !mayGoOn()) return;
       const body = Buffer.from(JSON.stringify({ rules, sequence, earlier: earlierCheckpoint(users) }));
       if (failed === undefined) await users.replaceLocal({ id: checkpointId, named: undefined, body });
-      page = await changedUsers(users, sequence);
     }
     if (failed !== undefined) throw failed;
   }
@@ -267,21 +229,17 @@ export class UserUpkeep extends BackgroundTask {
 
   /** The settings whose change concerns the users that are done already. */
   #rules(): string {
-    const section = this.#context.section();
+    const section = this.context.section();
     return `${section.database_prefix} ${section.delete_dbs}${section.member_only === 'true' ? ' member' : ''}`;
   }
 
   #nameBytesMax(): number {
-    return Math.floor((limits.databaseNameLengthMax - this.#context.section().database_prefix.length) / 2);
-  }
-
-  #mayWork(): boolean {
-    return !this.isClosed && this.#context.cluster.log.isLeading;
+    return Math.floor((limits.databaseNameLengthMax - this.context.section().database_prefix.length) / 2);
   }
 
   /** Undefined while users get no databases. */
   #users(): Database | undefined {
-    const { databases, section } = this.#context;
+    const { databases, section } = this.context;
     return section().enable === 'true' && databases.has('_users') ? databases.get('_users') : undefined;
   }
 }
@@ -298,16 +256,4 @@ function earlierCheckpoint(users: Database): NonNullable<Checkpoint['earlier']> 
 function localValue<Value>(users: Database, id: string): Value | undefined {
   const stored = users.readLocal(id);
   return stored && JSON.parse(Buffer.from(stored.body).toString());
-}
-
-/** The next users in the feed, and the sequence behind them. Undefined at the end of the feed. */
-async function changedUsers(users: Database, since: string) {
-  const ids: string[] = [];
-  let sequence = since;
-  for await (const batch of users.changes({ since, style: 'main_only', limit: usersPerCheckpoint })) {
-    ids.push(...batch.rows.map(({ id }) => id));
-    sequence = batch.lastSequence;
-  }
-  const names = ids.filter((id) => id.startsWith(userIdPrefix)).map((id) => id.slice(userIdPrefix.length));
-  return ids.length === 0 ? undefined : { names: names.filter((name) => name !== ''), sequence };
 }

@@ -1,0 +1,83 @@
+/**
+ * Background work of the cluster's leader that follows the feed of `_users`. With it, per-user/ gives users their databases, and
+ * sharing/ takes deleted accounts out of shared databases. Only a commit of `_users`, a change of the leader or a failure starts a run.
+ */
+
+import type { Database } from '../database/database.ts';
+import type { Databases } from '../database/databases.ts';
+import { BackgroundTask, type Backoff } from '../runtime/background-task.ts';
+import type { Log } from '../runtime/log.ts';
+import type { Clock } from '../runtime/ports.ts';
+import type { ClusterServices } from '../services/services.ts';
+import { userIdPrefix } from './user-documents.ts';
+
+const changesPerPage = 500;
+
+export interface UserChangesContext {
+  readonly cluster: Pick<ClusterServices, 'onLeaderChange'> & {
+    readonly log: { readonly isLeading: boolean };
+  };
+  readonly databases: Databases;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export abstract class UserChangesTask<Context extends UserChangesContext> extends BackgroundTask {
+  protected readonly context: Context;
+  #listeners: readonly (() => void)[] = [];
+
+  /** @param warning the message in the log for a run that has failed */
+  constructor(context: Context, backoff: Backoff, warning: string) {
+    super({
+      clock: context.clock,
+      run: async () => {
+        try {
+          if (this.mayWork()) await this.readChanges(context.databases.get('_users'));
+        } catch (cause) {
+          // The next leader does the rest.
+          if (this.mayWork()) throw cause;
+        }
+      },
+      onFailure: (err) => context.log.warn({ err }, warning),
+      backoff,
+    });
+    this.context = context;
+  }
+
+  override start(): void {
+    const { cluster, databases } = this.context;
+    this.#listeners = [
+      cluster.onLeaderChange(() => this.wake()),
+      databases.onCommit((name) => name === '_users' && this.wake()),
+    ];
+    this.wake();
+  }
+
+  override close(): Promise<void> {
+    for (const stop of this.#listeners) stop();
+    return super.close();
+  }
+
+  protected abstract readChanges(users: Database): Promise<void>;
+
+  protected mayWork(): boolean {
+    return !this.isClosed && this.context.cluster.log.isLeading && this.context.databases.has('_users');
+  }
+}
+
+/** The users in the feed of `_users`, page by page up to its end. Each page has the sequence behind it. */
+export async function* readUserChanges(users: Database, since: string) {
+  for (let sequence = since; ; ) {
+    const rows: { readonly id: string; readonly deleted?: boolean }[] = [];
+    for await (const batch of users.changes({ since: sequence, style: 'main_only', limit: changesPerPage })) {
+      rows.push(...batch.rows);
+      sequence = batch.lastSequence;
+    }
+    if (rows.length === 0) return;
+    const ofUsers = rows.filter(({ id }) => id.startsWith(userIdPrefix) && id !== userIdPrefix);
+    yield {
+      sequence,
+      changed: ofUsers.map(({ deleted, id }) => ({ name: id.slice(userIdPrefix.length), deleted })),
+    };
+  }
+}
