@@ -259,14 +259,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     isOfUser: (database) => userDatabases.ownerOf(database) !== undefined,
     isAdmin: (user) => access.admins?.hashes().has(user) === true,
   });
-  const [changes, templateBytesMax] = [sharing.changes, () => sharing.userBytesMax()];
-  const userDatabases = createUserDatabases(settings, {
-    ...base,
-    changes,
-    cluster,
-    templateBytesMax,
-    written,
-  });
+  const userDatabases = createUserDatabases(settings, { ...base, cluster, sharing, written });
   const access = await createNodeAccess(settings, {
     ...base,
     cluster,

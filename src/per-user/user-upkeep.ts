@@ -77,26 +77,24 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
   /** Whether the person of an identity provider lacks the database, or has more rights in it than the settings allow. */
   isPersonDue(person: string): boolean {
     const { databases, section } = this.context;
-    const { database_prefix: prefix, enable, member_only: isMemberOnly } = section();
+    const { database_prefix: prefix, enable } = section();
     if (enable !== 'true') return false;
     const name = databaseOf(prefix, person);
     if (!databases.has(name)) return true;
     const security = databases.get(name).security();
-    return security === adminsOnly || (isMemberOnly === 'true' && security.admins.names.includes(person));
+    return (
+      security === adminsOnly || (this.#ownerRight() === 'member' && security.admins.names.includes(person))
+    );
   }
 
   /** Rule 5. @throws TercetError */
   async settlePerson(person: string): Promise<void> {
-    const { changes, cluster, databases, section } = this.context;
+    const { cluster, section } = this.context;
     const unlock = await this.#locks.acquire([person]);
     try {
       cluster.log.requireLeading();
-      if (!this.isPersonDue(person)) return;
-      const { database_prefix: prefix, member_only: isMemberOnly, strategy } = section();
-      const name = databaseOf(prefix, person);
-      if (!databases.has(name)) await this.#create(name, strategy);
-      const right = isMemberOnly === 'true' ? 'member' : 'admin';
-      await changes.changeSecurity(databases.get(name), (latest) => withUser(latest, person, right));
+      if (this.isPersonDue(person))
+        await this.#provision(databaseOf(section().database_prefix, person), person, this.#ownerRight());
     } finally {
       unlock();
     }
@@ -166,19 +164,18 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     users: Database,
     { name, user }: { readonly user: string; readonly name: string },
   ): Promise<void> {
-    const { changes, databases, section } = this.context;
-    const { member_only: isMemberOnly, strategy } = section();
-    const right = isMemberOnly === 'true' ? 'member' : 'admin';
+    const { changes, databases } = this.context;
+    const right = this.#ownerRight();
     const id = grantId(user);
     const recorded = localValue<Grant>(users, id);
     const known = recorded ?? this.#earlierGrant(users, user);
     const isNew = known?.database !== name || known.incarnation !== users.incarnation;
     const isLowered = known?.right === 'admin' && right === 'member';
     if (!isNew && !isLowered && recorded !== undefined) return;
-    if (isNew && !databases.has(name)) await this.#create(name, strategy);
-    if (isNew || (isLowered && databases.has(name)))
+    if (isNew) await this.#provision(name, user, right);
+    else if (isLowered && databases.has(name))
       await changes.changeSecurity(databases.get(name), (latest) =>
-        isNew || latest.admins.names.includes(user) ? withUser(latest, user, right) : undefined,
+        latest.admins.names.includes(user) ? withUser(latest, user, right) : undefined,
       );
     const grant: Grant = { database: name, right, incarnation: users.incarnation };
     await users.replaceLocal({ id, named: undefined, body: Buffer.from(JSON.stringify(grant)) });
@@ -191,12 +188,19 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     await changes.changeSecurity(databases.get(name), (latest) => withoutUser(latest, user));
   }
 
-  async #create(name: string, strategy: string): Promise<void> {
-    const { cluster, replicationOf } = this.context;
-    await cluster.createDatabase(name, replicationOf(strategy)).catch((cause: unknown) => {
-      // An admin has created the database at the same moment.
-      if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
-    });
+  /** Creates the database if it is missing, and gives the user the right there. */
+  async #provision(name: string, user: string, right: OwnerRight): Promise<void> {
+    const { changes, cluster, databases, replicationOf, section } = this.context;
+    if (!databases.has(name))
+      await cluster.createDatabase(name, replicationOf(section().strategy)).catch((cause: unknown) => {
+        // An admin has created the database at the same moment.
+        if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
+      });
+    await changes.changeSecurity(databases.get(name), (latest) => withUser(latest, user, right));
+  }
+
+  #ownerRight(): OwnerRight {
+    return this.context.section().member_only === 'true' ? 'member' : 'admin';
   }
 
   /** A failure holds the checkpoint back, but not the users behind it: deleting their databases may make the room that is missing. */

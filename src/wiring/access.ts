@@ -16,8 +16,6 @@ import type { Databases } from '../database/databases.ts';
 import type { DocumentRevision } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
 import { failure } from '../errors/errors.ts';
-import { objectParameters } from '../http/input/parameters.ts';
-import { replicationChoice } from '../http/input/replication-parameters.ts';
 import type { ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
 import { isNamedAfter } from '../per-user/ownership.ts';
 import { UserDatabases, type UserDatabasesContext } from '../per-user/user-databases.ts';
@@ -28,6 +26,7 @@ import { trustingFetch } from '../runtime/trusting-fetch.ts';
 import type { Access } from '../services/services.ts';
 import { parseSharedName } from '../sharing/names.ts';
 import type { Sharing } from '../sharing/sharing.ts';
+import { parseReplication } from './sharing.ts';
 
 interface AccessContext {
   readonly clock: Clock;
@@ -107,10 +106,10 @@ export function createNodeAccess(
 
 export function createUserDatabases(
   { perUser, providers, signUpByOption }: NodeSettings,
-  context: Omit<UserDatabasesContext, 'byOption' | 'replicationOf' | 'signUpByOption'> &
-    Pick<AccessContext, 'written'>,
+  context: Omit<UserDatabasesContext, 'byOption' | 'changes' | 'replicationOf'> &
+    Pick<AccessContext, 'sharing' | 'written'>,
 ): UserDatabases {
-  const { cluster, databases, written } = context;
+  const { cluster, databases, sharing, written } = context;
   // The commit that changes a setting also starts the upkeep, which has to see the new value.
   databases.onCommit((name) => name === '_users' && written.refresh());
   const userDatabases = new UserDatabases({
@@ -118,11 +117,9 @@ export function createUserDatabases(
     byOption: perUser,
     hasProviders: Object.keys(providers).length > 0,
     signUpByOption,
-    replicationOf: (strategy) =>
-      replicationChoice(objectParameters({ strategy }), {
-        nodes: cluster.ownersMax() ?? 1,
-        standard: 'single-leader',
-      }),
+    changes: sharing.changes,
+    templateBytesMax: () => sharing.userBytesMax(),
+    replicationOf: (strategy) => parseReplication({ strategy }, cluster).choice,
   });
   userDatabases.warnOfOpenDoors();
   databases.onCommit((name) => name === '_users' && userDatabases.warnOfOpenDoors());

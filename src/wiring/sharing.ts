@@ -4,6 +4,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { objectParameters } from '../http/input/parameters.ts';
 import { conflictResolver, mustBeKnown, replicationChoice } from '../http/input/replication-parameters.ts';
+import type { JsonObject } from '../services/services.ts';
 import { Sharing, type SharingContext } from '../sharing/sharing.ts';
 
 interface Context extends Pick<SharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
@@ -17,12 +18,17 @@ export function createSharing({ providers }: NodeSettings, context: Context): Sh
   return new Sharing({
     ...context,
     signsInOtherwise: (name) => hasPlainNames || context.isAdmin(name),
-    replicationOf(replication) {
-      const parameters = objectParameters(replication);
-      const nodes = context.cluster.ownersMax() ?? 1;
-      const choice = replicationChoice(parameters, { nodes, standard: 'single-leader' });
-      mustBeKnown(replication, choice);
-      return { choice, resolver: conflictResolver(parameters, choice) };
-    },
+    replicationOf: (replication) => parseReplication(replication, context.cluster),
   });
+}
+
+/** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
+export function parseReplication(replication: JsonObject, cluster: Cluster) {
+  const parameters = objectParameters(replication);
+  const choice = replicationChoice(parameters, {
+    nodes: cluster.ownersMax() ?? 1,
+    standard: 'single-leader',
+  });
+  mustBeKnown(replication, choice);
+  return { choice, resolver: conflictResolver(parameters, choice) };
 }
