@@ -1,16 +1,12 @@
 /** Finds accounts by name: server admins, and the users of the `_users` database as it is now. */
 
 import type { DocumentRevision } from '../database/model.ts';
+import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { JsonObject } from '../services/services.ts';
 import { type Account, sessionTagOfHash } from './account.ts';
 import type { Admins } from './admins.ts';
 import { parseHash } from './password.ts';
 import { metricsRole, userIdPrefix } from './user-documents.ts';
-
-export interface Accounts {
-  /** @throws TercetError for every name but those of admins, when users cannot be read */
-  find(name: string): Account | undefined;
-}
 
 export interface AccountsContext {
   readonly admins: Pick<Admins, 'find'>;
@@ -21,22 +17,20 @@ export interface AccountsContext {
 
 const cachedMax = 10_000;
 
-export function openAccounts({ admins, cookieSecret, readUser }: AccountsContext): Accounts {
+/** `find` throws a TercetError for every name but those of admins, when users cannot be read. */
+export function openAccounts({ admins, cookieSecret, readUser }: AccountsContext) {
   // Reading a document's bytes as JSON for every request would cost more than the rest of authentication.
-  const users = new Map<string, Account>();
+  const users = new BoundedMap<string, Account>(cachedMax);
   return {
-    find(name) {
+    find(name: string): Account | undefined {
       const admin = admins.find(name);
       if (admin !== undefined) return admin;
       const stored = readUser(`${userIdPrefix}${name}`);
       const cached = users.get(name);
       if (cached !== undefined && cached.state === stored?.revision) return cached;
-      users.delete(name);
       const account = stored && userAccount(name, stored, cookieSecret);
-      if (account !== undefined) {
-        users.set(name, account);
-        if (users.size > cachedMax) users.delete(users.keys().next().value!);
-      }
+      if (account === undefined) users.delete(name);
+      else users.set(name, account);
       return account;
     },
   };

@@ -10,6 +10,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
 
 const freeFailures = 5;
@@ -34,7 +35,7 @@ export interface Lockout {
 }
 
 export function openLockout(clock: Clock): Lockout {
-  const entries = new Map<string, Entry>();
+  const entries = new BoundedMap<string, Entry>(entriesMax);
   // A guessed name may be as long as a header, so only its digest is kept.
   const keyOf = (name: string, address: string) =>
     createHash('sha256').update(`${address} ${name}`).digest('base64');
@@ -51,9 +52,7 @@ export function openLockout(clock: Clock): Lockout {
     begin(name, address) {
       const key = keyOf(name, address);
       const failures = (current(key)?.failures ?? 0) + 1;
-      entries.delete(key);
       entries.set(key, { failures, lastAt: clock.monotonic() });
-      if (entries.size > entriesMax) entries.delete(entries.keys().next().value!);
     },
     forgive(name, address) {
       entries.delete(keyOf(name, address));

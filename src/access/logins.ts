@@ -9,6 +9,7 @@
 
 import { createHmac, randomBytes } from 'node:crypto';
 import { failure, type TercetError } from '../errors/errors.ts';
+import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
 import { type Account, principalOf } from './account.ts';
@@ -37,14 +38,17 @@ export interface LoginsContext {
 export function openLogins({ catchUp, clock, find, nobodysHash, verify }: LoginsContext) {
   const verified = openVerifiedLogins(clock);
   const lockout = openLockout(clock);
-  const places = openFamiliarPlaces();
+  // The addresses from which each name has signed in. They decide only who waits less when many sign in at once, never whether a
+  // password is right, so nothing is lost when a restart forgets them.
+  const places = new BoundedMap<string, true>(placesMax);
   const inFlight = new Map<string, Promise<boolean>>();
 
   const attempt = async ({ name, password }: Login, address: string, account: Account | undefined) => {
     const waitMs = lockout.remainingMs(name, address);
     if (waitMs > 0) throw lockedOut(waitMs);
     lockout.begin(name, address);
-    const asker: Asker = places.has(name, address)
+    const place = `${address} ${name}`;
+    const asker: Asker = places.has(place)
       ? { kind: 'familiar', who: name }
       : { kind: 'stranger', who: address };
     const isRight = await verify(asker, password, account?.hash ?? nobodysHash).catch((error: unknown) => {
@@ -54,7 +58,7 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
     });
     if (!isRight || account === undefined) return false;
     lockout.forgive(name, address);
-    places.add(name, address);
+    places.set(place, true);
     return true;
   };
   const checkSlowly = async (login: Login, address: string, key: string, account: Account | undefined) => {
@@ -119,7 +123,7 @@ interface VerifiedLogin {
  */
 function openVerifiedLogins(clock: Clock) {
   const secret = randomBytes(32);
-  const entries = new Map<string, VerifiedLogin>();
+  const entries = new BoundedMap<string, VerifiedLogin>(verifiedMax);
   return {
     /** The key of a name and password; it reveals neither. */
     keyOf: (name: string, password: string) =>
@@ -135,28 +139,7 @@ function openVerifiedLogins(clock: Clock) {
       return false;
     },
     remember(key: string, state: string): void {
-      entries.delete(key);
       entries.set(key, { state, checkedAt: clock.monotonic() });
-      if (entries.size > verifiedMax) entries.delete(entries.keys().next().value!);
-    },
-  };
-}
-
-/**
- * Remembers from which addresses a name has signed in. That decides only who waits less when many sign in at once, never
- * whether a password is right, so nothing is lost when a restart forgets it. When it is full, the pair that signed in
- * longest ago goes.
- */
-function openFamiliarPlaces() {
-  const places = new Set<string>();
-  const keyOf = (name: string, address: string) => `${address} ${name}`;
-  return {
-    has: (name: string, address: string) => places.has(keyOf(name, address)),
-    add(name: string, address: string): void {
-      const key = keyOf(name, address);
-      places.delete(key);
-      places.add(key);
-      if (places.size > placesMax) places.delete(places.values().next().value!);
     },
   };
 }

@@ -10,6 +10,7 @@ import { hash } from 'node:crypto';
 import { JOSEError, JWKSMultipleMatchingKeys, JWKSNoMatchingKey } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
 import { limits } from '../config/config.ts';
+import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal, ProviderState } from '../services/services.ts';
 import type { KeySet } from './key-sets.ts';
@@ -37,8 +38,8 @@ export class ProviderTokens {
   readonly hasPlainNames: boolean;
   readonly #clock: Clock;
   readonly #byIssuer: ReadonlyMap<unknown, { readonly provider: Provider; readonly keys: ProviderKeys }>;
-  /** By the token's digest, the oldest first. */
-  readonly #checked = new Map<string, Checked>();
+  /** By the token's digest. */
+  readonly #checked = new BoundedMap<string, Checked>(rememberedMax);
   /** An app sends many requests at once with its new token. */
   readonly #checking = new Map<string, Promise<Principal>>();
   /** A signature takes a thread of the pool that the store needs too. */
@@ -82,15 +83,13 @@ export class ProviderTokens {
     }
     const checking =
       this.#checking.get(digest) ??
-      this.#verify(token, digest, address)
-        .then((checked) => this.#remember(digest, checked))
-        .finally(() => this.#checking.delete(digest));
+      this.#verify(token, digest, address).finally(() => this.#checking.delete(digest));
     this.#checking.set(digest, checking);
     return checking;
   }
 
   /** The claims come first, so that a token that is wrong anyway costs no signature and no fetch. */
-  async #verify(token: string, digest: string, address: string): Promise<Checked> {
+  async #verify(token: string, digest: string, address: string): Promise<Principal> {
     const { claims, header } = decodeToken(token);
     const issuer = this.#byIssuer.get(claims.iss);
     if (issuer === undefined)
@@ -111,14 +110,8 @@ export class ProviderTokens {
       ? named
       : await keys.setWith(digest, async (other) => other !== named && hasSigned(other));
     if (set === undefined) throw badToken('its signature is wrong');
-    return { ...claimed, keys, set };
-  }
-
-  #remember(digest: string, checked: Checked): Principal {
-    this.#checked.delete(digest);
-    this.#checked.set(digest, checked);
-    if (this.#checked.size > rememberedMax) this.#checked.delete(this.#checked.keys().next().value!);
-    return checked.principal;
+    this.#checked.set(digest, { ...claimed, keys, set });
+    return claimed.principal;
   }
 }
 

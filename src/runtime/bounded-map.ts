@@ -1,0 +1,15 @@
+/** A map for caches that clients can fill, such as those of logins and tokens. Beyond its size it forgets the key that was set longest ago. */
+export class BoundedMap<Key, Value> extends Map<Key, Value> {
+  readonly #sizeMax: number;
+
+  constructor(sizeMax: number) {
+    super();
+    this.#sizeMax = sizeMax;
+  }
+
+  override set(key: Key, value: Value): this {
+    this.delete(key);
+    if (this.size >= this.#sizeMax) this.delete(this.keys().next().value!);
+    return super.set(key, value);
+  }
+}
