@@ -15,7 +15,6 @@ import type { Access, Credentials, Principal } from '../services/services.ts';
 import { type Account, presentPrincipal, principalOf } from './account.ts';
 import { type AccountsContext, openAccounts } from './accounts.ts';
 import { type AdminsContext, openAdmins } from './admins.ts';
-import { requireAdmin, requireDatabaseAdmin, requireDatabaseMember } from './database-security.ts';
 import { editorTokens } from './editor-tokens.ts';
 import { type Login, openLogins } from './logins.ts';
 import { parseOnBehalfOf } from './on-behalf-of.ts';
@@ -171,9 +170,6 @@ export async function createAccess(context: AccessContext): Promise<Access> {
     },
     editorTokens: editorTokens(context.cookieSecret, accounts.find, clock),
     admins,
-    requireAdmin,
-    requireDatabaseMember,
-    requireDatabaseAdmin,
     documentHooks: (databaseName) => (databaseName === '_users' ? hooks : undefined),
   };
 }

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { AckSettings, ReplicationChoice, SecurityObject } from '../database/model.ts';
+import type { AckSettings, ReplicationChoice } from '../database/model.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { Clock, Random } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
@@ -94,8 +94,6 @@ export interface Access {
   closedSessionCookie(): string;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
   renewedSessionCookie?(credentials: Credentials): string | undefined;
-  /** @throws TercetError `unauthorized` */
-  requireAdmin(principal: Principal): void;
   /** Server admins, for the endpoints of CouchDB's configuration. */
   readonly admins?: {
     /** The password hash of each admin. */
@@ -103,8 +101,6 @@ export interface Access {
     /** Runs on the leader only. Without a password the admin is removed. @throws TercetError with what to do instead */
     write(name: string, password: string | undefined): Promise<void>;
   };
-  requireDatabaseMember(principal: Principal, security: SecurityObject): void;
-  requireDatabaseAdmin(principal: Principal, security: SecurityObject): void;
   /**
    * Rules for the documents of one database: `_users` has some (password hashes, users see their own document only),
    * others have none.

@@ -1,6 +1,6 @@
 /** `/{db}`: creating, describing and deleting a database, and how it is replicated. */
 
-import { includes, rightsIn } from '../../access/database-security.ts';
+import { includes, requireAdmin, rightsIn } from '../../access/database-security.ts';
 import { isLogged, isPulled, strategyNames } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import { templatesDatabase } from '../../database/databases.ts';
@@ -70,8 +70,7 @@ function refuseWithoutMaker({ principal, services: { sharing } }: Exchange, name
 /** Whether the sender is no server admin, and may ask nevertheless. @throws TercetError `unauthorized` for all others who are none */
 function isForSharing({ principal, services }: Exchange, name: string): boolean {
   if (principal.isAdmin) return false;
-  if (principal.name === undefined || services.sharing?.hasSharedForm(name) !== true)
-    services.access.requireAdmin(principal);
+  if (principal.name === undefined || services.sharing?.hasSharedForm(name) !== true) requireAdmin(principal);
   return true;
 }
 

@@ -3,7 +3,7 @@
  * which checks the sender's right against the latest `_security`.
  */
 
-import { includes, isPublic, rightOf, rightsIn } from '../../access/database-security.ts';
+import { includes, isPublic, requireAdmin, rightOf, rightsIn } from '../../access/database-security.ts';
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase, templatesDatabase } from '../../database/databases.ts';
@@ -49,7 +49,7 @@ export async function setRight(exchange: Exchange, database: Database): Promise<
   const name = lastSegment(exchange, "a person's name");
   const right = rightIn(await readWish(exchange, ['right']), [...givenRights, 'none']);
   if (isSystemDatabase(database.name)) {
-    exchange.services.access.requireAdmin(exchange.principal);
+    requireAdmin(exchange.principal);
     throw failure('bad_request', 'A system database has rules of its own, and no people.');
   }
   await sharingOf(exchange).changes.setRight(database.name, exchange.principal, { name, right });
@@ -149,10 +149,10 @@ export async function leaveShared(exchange: Exchange): Promise<void> {
 }
 
 /** @throws TercetError `unauthorized` */
-function personOf({ principal, query, services }: Exchange): string {
+function personOf({ principal, query }: Exchange): string {
   const name = query.get('name') ?? principal.name;
   if (name === undefined) throw failure('unauthorized', 'Sign in to use shared databases.');
-  if (name !== principal.name) services.access.requireAdmin(principal);
+  if (name !== principal.name) requireAdmin(principal);
   return name;
 }
 

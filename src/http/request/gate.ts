@@ -8,7 +8,13 @@
  * A reader has the levels of a member, but only for requests that change no document.
  */
 
-import { isDatabaseMember, onlyReads, requireDatabaseReader } from '../../access/database-security.ts';
+import {
+  isDatabaseMember,
+  onlyReads,
+  requireAdmin,
+  requireDatabaseAdmin,
+  requireDatabaseReader,
+} from '../../access/database-security.ts';
 import { onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import { metricsRole, settingsOpenSignUp, userIdPrefix } from '../../access/user-documents.ts';
@@ -92,22 +98,21 @@ export function cookieFor(exchange: Exchange, setCookie: string): string {
 export function requireServerLevel(exchange: Exchange, level: ServerLevel): void {
   const mayWatch = level === 'metrics' && exchange.principal.roles.includes(metricsRole);
   if (level === 'admin' || (level === 'metrics' && !mayWatch)) {
-    exchange.services.access.requireAdmin(exchange.principal);
+    requireAdmin(exchange.principal);
   }
 }
 
 /** @throws TercetError `unauthorized`, `forbidden` */
 export function requireDatabaseLevel(exchange: Exchange, database: Database, level: DatabaseLevel): void {
   const { principal } = exchange;
-  const { access } = exchange.services;
   if (principal.isAdmin) return;
-  if (level === 'server_admin') access.requireAdmin(principal);
+  if (level === 'server_admin') requireAdmin(principal);
   else if (level === 'signed_in') {
     if (principal.name === undefined) throw failure('unauthorized');
-  } else if (level === 'database_admin') access.requireDatabaseAdmin(principal, database.security());
+  } else if (level === 'database_admin') requireDatabaseAdmin(principal, database.security());
   else if (documentHooks(exchange, database) === undefined) {
     requireDatabaseReader(principal, database.security());
-  } else if (level === 'list') access.requireAdmin(principal);
+  } else if (level === 'list') requireAdmin(principal);
   if (!isClosedByRestore(database.security())) return;
   const reason =
     'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
@@ -164,7 +169,7 @@ export function requireLocalDocuments(exchange: Exchange, database: Database): v
 export function requireDocumentWrite(exchange: Exchange, database: Database, id: string): void {
   if (isReader(exchange, database)) throw onlyReads();
   if (exchange.principal.isAdmin || !id.startsWith('_design/')) return;
-  exchange.services.access.requireDatabaseAdmin(exchange.principal, database.security());
+  requireDatabaseAdmin(exchange.principal, database.security());
 }
 
 /**
@@ -172,8 +177,7 @@ export function requireDocumentWrite(exchange: Exchange, database: Database, id:
  * deletes the other one. So where hooks guard documents, only admins replicate. @throws TercetError `unauthorized`, `forbidden`
  */
 export function requireReplicatedWrite(exchange: Exchange, database: Database): void {
-  if (documentHooks(exchange, database) !== undefined)
-    exchange.services.access.requireAdmin(exchange.principal);
+  if (documentHooks(exchange, database) !== undefined) requireAdmin(exchange.principal);
 }
 
 export function documentHooks(exchange: Exchange, database: Database): DocumentHooks | undefined {

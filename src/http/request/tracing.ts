@@ -1,5 +1,6 @@
 /** `Tercet-Trace: on`: begins the trace of a write, and notes the steps that go over HTTP. */
 
+import { requireAdmin } from '../../access/database-security.ts';
 import { failure } from '../../errors/errors.ts';
 import { type Exchange, forwardedHeader } from '../exchange/exchange.ts';
 import { accessOf } from './settling.ts';
@@ -12,10 +13,10 @@ export const traceHeader = 'tercet-trace';
  */
 export async function beginTrace(exchange: Exchange, document: string): Promise<void> {
   const { principal, request, segments, services } = exchange;
-  const { access, traces } = services;
+  const { traces } = services;
   const wish = exchange.header(traceHeader) ?? '';
   if (traces === undefined || accessOf(exchange) !== 'write' || /^off$/i.test(wish)) return;
-  access.requireAdmin(principal);
+  requireAdmin(principal);
   const isFirst = /^on$/i.test(wish);
   // A node that forwards the request puts the id of its trace into the header.
   const from = isFirst ? undefined : exchange.header(forwardedHeader);
