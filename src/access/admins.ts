@@ -7,6 +7,7 @@
  */
 
 import { failure, TercetError } from '../errors/errors.ts';
+import type { Access } from '../services/services.ts';
 import { type Account, sessionTagOf, sessionTagOfHash } from './account.ts';
 import { hashFromText, hashToText, type PasswordHash, passwordBytesMax, verifyPassword } from './password.ts';
 import type { WrittenSettings } from './written-settings.ts';
@@ -22,17 +23,10 @@ export interface AdminsContext {
   readonly tell?: (text: string) => void;
 }
 
-export interface Admins {
+export interface Admins extends NonNullable<Access['admins']> {
   /** False when the options name no admin: the node then treats everybody as one. */
   readonly areNamed: boolean;
   find(name: string): Account | undefined;
-  /** The password hash of each admin, in CouchDB's form. */
-  hashes(): ReadonlyMap<string, string>;
-  /**
-   * Writes the admin's password, or removes the admin when there is no password. Runs on the leader only.
-   * @throws TercetError `forbidden` with what to do instead, `not_found`, `bad_request`
-   */
-  write(name: string, password: string | undefined): Promise<void>;
 }
 
 const section = 'admins';

@@ -10,15 +10,12 @@
  * out. `tercet_managers` are those members who decide on the people of a shared database.
  */
 
-import type { SecurityObject } from '../database/model.ts';
+import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 import { failure, type Subcode, type TercetError } from '../errors/errors.ts';
 import type { Principal } from '../services/services.ts';
-import { type Person, type Right, rights } from '../services/sharing.ts';
+import { type NameAndRoles, type Person, type Right, rights } from '../services/sharing.ts';
 
-type Group = SecurityObject['admins'];
-type Named = Pick<Person, 'name' | 'roles'>;
-
-const nobody: Group = { names: [], roles: [] };
+const nobody: SecurityGroup = { names: [], roles: [] };
 
 /** @throws TercetError `unauthorized`, as CouchDB does, even for a user who has signed in */
 export function requireAdmin(principal: Person): void {
@@ -77,22 +74,21 @@ export function rightOf(person: Person, security: SecurityObject): Right {
 }
 
 /** The right that `_security` gives to a name and its roles, without the right that everybody has in a public database. */
-export function givenRight(person: Named, security: SecurityObject): Right {
+export function givenRight(person: NameAndRoles, security: SecurityObject): Right {
   if (belongs(person, security.admins)) return 'admin';
   if (!belongs(person, security.members))
     return belongs(person, groupIn(security.tercet_readers)) ? 'read' : 'none';
   // A tool that knows only `members` removes a manager there. So a name or role counts only if both groups have it.
-  const { names, roles } = groupIn(security.tercet_managers);
-  const inBoth = (list: readonly string[], own: readonly (string | undefined)[], of: readonly string[]) =>
-    own.some((each) => each !== undefined && list.includes(each) && of.includes(each));
-  const { members } = security;
-  return inBoth(names, [person.name], members.names) || inBoth(roles, person.roles, members.roles)
-    ? 'manage'
-    : 'write';
+  const { names, roles } = security.members;
+  const asMember = {
+    name: names.find((name) => name === person.name),
+    roles: person.roles.filter((role) => roles.includes(role)),
+  };
+  return belongs(asMember, groupIn(security.tercet_managers)) ? 'manage' : 'write';
 }
 
 /** The right of each name, or of each role, that has one. The role of server admins is left out. */
-export function rightsIn(security: SecurityObject, kind: keyof Group): ReadonlyMap<string, Right> {
+export function rightsIn(security: SecurityObject, kind: keyof SecurityGroup): ReadonlyMap<string, Right> {
   const managers = new Set(groupIn(security.tercet_managers)[kind]);
   const found = new Map<string, Right>();
   for (const each of security.members[kind]) found.set(each, managers.has(each) ? 'manage' : 'write');
@@ -111,12 +107,12 @@ export function highest(right: Right, other: Right = 'none'): Right {
 }
 
 /** A value of another form names nobody. */
-export function groupIn(value: unknown): Group {
+export function groupIn(value: unknown): SecurityGroup {
   const { names, roles } = Object(value);
-  return Array.isArray(names) && Array.isArray(roles) ? (value as Group) : nobody;
+  return Array.isArray(names) && Array.isArray(roles) ? (value as SecurityGroup) : nobody;
 }
 
-function belongs({ name, roles }: Named, group: Group): boolean {
+function belongs({ name, roles }: NameAndRoles, group: SecurityGroup): boolean {
   return (
     (name !== undefined && group.names.includes(name)) || roles.some((role) => group.roles.includes(role))
   );

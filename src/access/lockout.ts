@@ -25,16 +25,7 @@ interface Entry {
   readonly lastAt: number;
 }
 
-export interface Lockout {
-  /** The time until another attempt is allowed; 0 when it is allowed now. */
-  remainingMs(name: string, address: string): number;
-  begin(name: string, address: string): void;
-  forgive(name: string, address: string): void;
-  /** Takes back one `begin` whose attempt was refused before its password was checked. */
-  withdraw(name: string, address: string): void;
-}
-
-export function openLockout(clock: Clock): Lockout {
+export function openLockout(clock: Clock) {
   const entries = new BoundedMap<string, Entry>(entriesMax);
   // A guessed name may be as long as a header, so only its digest is kept.
   const keyOf = (name: string, address: string) =>
@@ -44,20 +35,22 @@ export function openLockout(clock: Clock): Lockout {
     return entry !== undefined && clock.monotonic() - entry.lastAt < forgetAfterMs ? entry : undefined;
   };
   return {
-    remainingMs(name, address) {
+    /** The time until another attempt is allowed; 0 when it is allowed now. */
+    remainingMs(name: string, address: string): number {
       const entry = current(keyOf(name, address));
       if (entry === undefined) return 0;
       return Math.max(0, Math.ceil(entry.lastAt + delayMs(entry.failures) - clock.monotonic()));
     },
-    begin(name, address) {
+    begin(name: string, address: string): void {
       const key = keyOf(name, address);
       const failures = (current(key)?.failures ?? 0) + 1;
       entries.set(key, { failures, lastAt: clock.monotonic() });
     },
-    forgive(name, address) {
+    forgive(name: string, address: string): void {
       entries.delete(keyOf(name, address));
     },
-    withdraw(name, address) {
+    /** Takes back one `begin` whose attempt was refused before its password was checked. */
+    withdraw(name: string, address: string): void {
       const key = keyOf(name, address);
       const entry = entries.get(key);
       if (entry === undefined) return;

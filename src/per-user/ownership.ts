@@ -1,9 +1,7 @@
 /** Whose a database is: its name and its access rights, as CouchDB's `couch_peruser` makes them. */
 
 import { isUtf8 } from 'node:buffer';
-import type { SecurityObject } from '../database/model.ts';
-
-type Group = SecurityObject['members'];
+import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 
 /** `userdb-` and `anna` give `userdb-616e6e61`. */
 export function databaseOf(prefix: string, user: string): string {
@@ -34,7 +32,7 @@ export function withUser(
 ): SecurityObject | undefined {
   const { admins, members } = security;
   if (admins.names.includes(user) === (right === 'admin') && members.names.includes(user)) return undefined;
-  const added = (group: Group) => ({ ...group, names: [...new Set([user, ...group.names])] });
+  const added = (group: SecurityGroup) => ({ ...group, names: [...new Set([user, ...group.names])] });
   const others = { ...admins, names: admins.names.filter((name) => name !== user) };
   return { ...security, admins: right === 'admin' ? added(admins) : others, members: added(members) };
 }
@@ -43,7 +41,7 @@ export function withUser(
 export function withoutUser(security: SecurityObject, user: string): SecurityObject | undefined {
   const { admins, members } = security;
   if (!admins.names.includes(user) && !members.names.includes(user)) return undefined;
-  const removed = (group: Group) => {
+  const removed = (group: SecurityGroup) => {
     const names = group.names.filter((name) => name !== user);
     // A database without members is open to everybody.
     const wasLast = group.names.length > 0 && names.length === 0 && group.roles.length === 0;

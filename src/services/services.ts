@@ -96,7 +96,7 @@ export interface Access {
   renewedSessionCookie?(credentials: Credentials): string | undefined;
   /** Server admins, for the endpoints of CouchDB's configuration. */
   readonly admins?: {
-    /** The password hash of each admin. */
+    /** The password hash of each admin, in CouchDB's form. */
     hashes(): ReadonlyMap<string, string>;
     /** Runs on the leader only. Without a password the admin is removed. @throws TercetError with what to do instead */
     write(name: string, password: string | undefined): Promise<void>;

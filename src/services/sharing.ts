@@ -13,6 +13,7 @@ export const givenRights = ['read', 'write', 'manage'] as const;
 export type GivenRight = (typeof givenRights)[number];
 
 export type Person = Pick<Principal, 'isAdmin' | 'name' | 'roles'>;
+export type NameAndRoles = Pick<Person, 'name' | 'roles'>;
 
 export interface Invitation {
   /** The SHA-256 of the secret, in hex digits. */
@@ -26,8 +27,7 @@ export interface Invitation {
 
 export interface ListedDatabase {
   readonly name: string;
-  /** Undefined for a database that is not shared. */
-  readonly template: string | undefined;
+  readonly template: string;
   readonly right: Right;
 }
 
@@ -78,7 +78,7 @@ export interface SharingServices {
   /** Whether the name is that of a database which this person would create from a template. */
   isMadeBy(database: string, person: Person): boolean;
   /** The shared databases that name the person or one of the person's roles. Reads no other database. */
-  databasesOf(person: Pick<Person, 'name' | 'roles'>): readonly ListedDatabase[];
+  databasesOf(person: NameAndRoles): readonly ListedDatabase[];
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
   /** Calls back when the person's databases or the templates have changed. The returned function stops that. */

@@ -7,12 +7,11 @@ import { highest, rightsIn } from '../access/database-security.ts';
 import type { Databases } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { ListedDatabase, Person, Right } from '../services/sharing.ts';
+import type { ListedDatabase, NameAndRoles, Right } from '../services/sharing.ts';
 import { parseSharedName, type SharedName } from './names.ts';
 import { hasManagers } from './rights.ts';
 
 type Key = `${'name' | 'role'}:${string}`;
-type Named = Pick<Person, 'name' | 'roles'>;
 
 /** A database whose name has the form of a shared one. */
 interface Entry extends SharedName {
@@ -45,14 +44,14 @@ export class SharedIndex {
     return entry?.security && entry.template;
   }
 
-  databasesOf(person: Named): readonly ListedDatabase[] {
+  databasesOf(person: NameAndRoles): readonly ListedDatabase[] {
     const found = new Map<string, Right>();
     for (const key of keysOf(person))
       for (const [name, right] of this.#rights.get(key) ?? [])
         found.set(name, highest(right, found.get(name)));
     return [...found.keys()]
       .sort()
-      .map((name) => ({ name, template: this.templateOf(name), right: found.get(name)! }));
+      .map((name) => ({ name, template: this.templateOf(name)!, right: found.get(name)! }));
   }
 
   /** The shared databases that have this name in their `_security`. */
@@ -64,7 +63,7 @@ export class SharedIndex {
     return this.#made.get(madeKey(name)) ?? 0;
   }
 
-  watch(person: Named, watcher: () => void): () => void {
+  watch(person: NameAndRoles, watcher: () => void): () => void {
     const keys = keysOf(person);
     for (const key of keys) this.#watchers.set(key, (this.#watchers.get(key) ?? new Set()).add(watcher));
     return () => {
@@ -129,7 +128,7 @@ export class SharedIndex {
   }
 }
 
-function keysOf({ name, roles }: Named): readonly Key[] {
+function keysOf({ name, roles }: NameAndRoles): readonly Key[] {
   return [
     ...(name === undefined ? [] : [`name:${name}` as const]),
     ...roles.map((role) => `role:${role}` as const),

@@ -6,7 +6,13 @@ import type { Database } from '../database/database.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DocumentHooks } from '../services/services.ts';
-import type { Invitation, ListedDatabase, Person, SharingServices } from '../services/sharing.ts';
+import type {
+  Invitation,
+  ListedDatabase,
+  NameAndRoles,
+  Person,
+  SharingServices,
+} from '../services/sharing.ts';
 import { DeletedAccounts, type DeletedAccountsContext, deletionOf } from './deleted-accounts.ts';
 import { LeaderChanges, type LeaderChangesContext } from './leader-changes.ts';
 import { isTemplateName, makerOf, parseSharedName, userTemplate } from './names.ts';
@@ -82,7 +88,7 @@ export class Sharing implements SharingServices {
     return name !== undefined && parseSharedName(database)?.maker === makerOf(name);
   }
 
-  databasesOf(person: Pick<Person, 'name' | 'roles'>): readonly ListedDatabase[] {
+  databasesOf(person: NameAndRoles): readonly ListedDatabase[] {
     const replaced = [...replacementsIn(this.#context.databases)].flatMap(([name, security]) => {
       const [template, right] = [parseSharedName(name)?.template, givenRight(person, security)];
       const isAway = template !== undefined && this.templateOf(name) === undefined;
