@@ -74,16 +74,14 @@ export class SharedIndex {
   #note(name: string): void {
     const entry = this.#entries.get(name) ?? this.#enter(name);
     if (entry === undefined) return;
-    const security = this.#securityOf(name, entry);
+    // A node may keep the remains of a deleted database for an admin, under a longer name of the same form.
+    const isOfCluster = this.#databases.replication(name).reference !== undefined;
+    this.#unreadable.delete(name);
+    const security = isOfCluster ? this.#securityOf(name, entry) : undefined;
     if (security !== entry.security) this.#replace(name, entry, security);
-    if (this.#isOfCluster(name)) return;
+    if (isOfCluster) return;
     this.#entries.delete(name);
     this.#count(entry, -1);
-  }
-
-  /** A node may keep the remains of a deleted database for an admin, under a longer name of the same form. */
-  #isOfCluster(name: string): boolean {
-    return this.#databases.replication(name).reference !== undefined;
   }
 
   #enter(name: string): Entry | undefined {
@@ -103,8 +101,6 @@ export class SharedIndex {
 
   /** A database that the disk has damaged, or that is being replaced, keeps the rights that were last read. */
   #securityOf(name: string, entry: Entry): SecurityObject | undefined {
-    this.#unreadable.delete(name);
-    if (!this.#isOfCluster(name)) return undefined;
     try {
       const security = this.#databases.get(name).security();
       return hasManagers(security) ? security : undefined;
