@@ -3,15 +3,16 @@
 import { assert } from '../errors/errors.ts';
 import { type Message, messages } from './messages.ts';
 import { type MessageHandler, PeerRefusal, type RequestHandler } from './peer-acceptor.ts';
+import { serveRequest, type TypedMessage } from './typed-requests.ts';
 
 export type PeerRequest = Message & { readonly form: 'request' };
 
 /** Returns undefined while this node has no part in the matter. The node then refuses the request like an unknown one. */
-export type Answering = (
+export type Answering<Request = Uint8Array, Response = Uint8Array> = (
   from: string,
-  bytes: Uint8Array,
+  request: Request,
   isOldest: boolean,
-) => Uint8Array | Promise<Uint8Array> | undefined;
+) => Response | Promise<Response> | undefined;
 type Hearing = (from: string, bytes: Uint8Array) => void;
 
 export class Inbox {
@@ -23,9 +24,24 @@ export class Inbox {
     this.#self = self;
   }
 
-  answer({ kind }: PeerRequest, handler: Answering): void {
+  /** The handler of a declared message gets a checked value. That of a row in messages.ts gets the bytes. */
+  answer<Request, Response>(
+    message: TypedMessage<Request, Response>,
+    handler: NoInfer<Answering<Request, Response>>,
+  ): void;
+  answer(message: PeerRequest, handler: Answering): void;
+  answer(message: PeerRequest | TypedMessage<Uint8Array, Uint8Array>, handler: Answering): void {
+    const { kind } = message;
     assert(!this.#handlers.request.has(kind), `requests of kind ${kind} have only one handler`);
-    this.#handlers.request.set(kind, handler);
+    this.#handlers.request.set(kind, (from, bytes, isOldest) =>
+      'form' in message
+        ? handler(from, bytes, isOldest)
+        : serveRequest(
+            message,
+            { bytes, from },
+            (request) => handler(from, request, isOldest) ?? this.#refuse(kind),
+          ),
+    );
   }
 
   hear({ kind }: Message & { readonly form: 'notice' }, handler: Hearing): void {
@@ -46,12 +62,13 @@ export class Inbox {
 
   readonly onMessage: MessageHandler = (from, kind, bytes) => this.#handlers.notice.get(kind)?.(from, bytes);
 
-  readonly onRequest: RequestHandler = (from, kind, bytes, isOldest = false) => {
-    const answer = this.#handlers.request.get(kind)?.(from, bytes, isOldest);
-    // Nodes of 0.3.0 know this refusal by its words.
-    if (answer === undefined) throw new PeerRefusal(`${this.#self} does not know requests of kind ${kind}`);
-    return answer;
-  };
+  readonly onRequest: RequestHandler = (from, kind, bytes, isOldest = false) =>
+    this.#handlers.request.get(kind)?.(from, bytes, isOldest) ?? this.#refuse(kind);
+
+  /** Nodes of 0.3.0 know this refusal by its words. */
+  #refuse(kind: number): never {
+    throw new PeerRefusal(`${this.#self} does not know requests of kind ${kind}`);
+  }
 
   tellGone(peer: string): void {
     for (const listener of this.#goneListeners) listener(peer);

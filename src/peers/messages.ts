@@ -1,7 +1,8 @@
 /**
- * Every kind of message between nodes: its number, its meaning, and the file that answers it.
+ * Every kind of message between nodes: its number, its meaning, its encoding, and the file that answers it.
  *
- * To add one, give it a row here, send it with `messages.NAME.kind`, and register its handler with the node's inbox (inbox.ts).
+ * To add one, give it a row here, declare its shapes beside its users (typed-requests.ts), and register its handler with the node's
+ * inbox (inbox.ts). A binary message needs no declaration: it is sent with `messages.NAME.kind`, and its codec checks it.
  *
  * Releases work together during an upgrade, so a number keeps its meaning for ever. 32 and 34 are retired, and numbers from 240 on
  * belong to the transport (peer-frames.ts). A node drops a notice that it does not know, and refuses such a request.
@@ -11,101 +12,108 @@ export interface Message {
   readonly kind: number;
   /** A request gets an answer. A notice gets none, and may be lost. */
   readonly form: 'notice' | 'request';
+  /** `mixed`: the request or the response has binary parts beside JSON. */
+  readonly body: 'json' | 'mixed' | 'binary';
   /** The file in src/ that registers the handler. */
   readonly by: string;
 }
 
 export const messages = {
   /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
-  groupLetter: { kind: 16, form: 'notice', by: 'log/group/node-groups.ts' },
+  groupLetter: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A question beside Raft: a greeting, a wish to join, a change of members or of the leader. */
-  groupCall: { kind: 17, form: 'request', by: 'log/group/node-groups.ts' },
+  groupCall: { kind: 17, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
   /** The leader tells through which index all members have the log. */
-  groupTruncate: { kind: 18, form: 'notice', by: 'log/group/node-groups.ts' },
+  groupTruncate: { kind: 18, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A notice of kind 16 or 18 for the region's group. */
-  numberedNotice: { kind: 19, form: 'notice', by: 'log/group/node-groups.ts' },
+  numberedNotice: { kind: 19, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A request of kind 17 for the region's group. */
-  numberedCall: { kind: 19, form: 'request', by: 'log/group/node-groups.ts' },
+  numberedCall: { kind: 19, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
 
   /** A node that the cluster's log does not reach fetches the catalog and the single-leader databases. */
-  clusterState: { kind: 33, form: 'request', by: 'log/replicated-log.ts' },
+  clusterState: { kind: 33, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of single-leader databases to the leader. */
-  clusterEdits: { kind: 35, form: 'request', by: 'log/replicated-log.ts' },
+  clusterEdits: { kind: 35, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
   /** A deposed leader brings the writes that it alone had to the present one. */
-  lateWrites: { kind: 36, form: 'request', by: 'single-leader/single-leader.ts' },
+  lateWrites: { kind: 36, form: 'request', body: 'mixed', by: 'single-leader/single-leader.ts' },
   /** A node asks the leader for the database of a user whose request waits for it. */
-  userDatabase: { kind: 37, form: 'request', by: 'per-user/user-databases.ts' },
+  userDatabase: { kind: 37, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
   /** The same for the person of an identity provider, whom `_users` does not know. */
-  personDatabase: { kind: 38, form: 'request', by: 'per-user/user-databases.ts' },
+  personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
-  departure: { kind: 40, form: 'request', by: 'cluster/departures.ts' },
+  departure: { kind: 40, form: 'request', body: 'json', by: 'cluster/departures.ts' },
   /** A node that is being filled asks whether another one is whole, and which regions it knows. */
-  wholeness: { kind: 44, form: 'request', by: 'cluster/wholeness/fill-sources.ts' },
+  wholeness: { kind: 44, form: 'request', body: 'json', by: 'cluster/wholeness/fill-sources.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */
-  dropAnnouncement: { kind: 45, form: 'request', by: 'cluster/wholeness/drops.ts' },
+  dropAnnouncement: { kind: 45, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
   /** A node whose disk takes no note of a write asks whether the database still exists at the end of the cluster's log. */
-  dropQuestion: { kind: 46, form: 'request', by: 'cluster/wholeness/drops.ts' },
+  dropQuestion: { kind: 46, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
-  replicaInsert: { kind: 48, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaInsert: { kind: 48, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for digests of documents. */
-  replicaDigests: { kind: 49, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaDigests: { kind: 49, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for all leaves of documents. */
-  replicaDocuments: { kind: 50, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaDocuments: { kind: 50, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
-  replicaQuestion: { kind: 51, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaQuestion: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/peer-desk.ts' },
   /** A chunk of an attachment's content. */
-  replicaContent: { kind: 52, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaContent: { kind: 52, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A sign of life, for the failure detector. */
-  replicaHeartbeat: { kind: 53, form: 'notice', by: 'leaderless/open-replicas.ts' },
+  replicaHeartbeat: { kind: 53, form: 'notice', body: 'binary', by: 'leaderless/open-replicas.ts' },
   /** A question of a round of anti-entropy. */
-  replicaCompare: { kind: 54, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaCompare: { kind: 54, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
-  replicaRead: { kind: 55, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaRead: { kind: 55, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A question for a part of a document that does not fit into one frame. */
-  replicaPart: { kind: 56, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaPart: { kind: 56, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A question whether the hash trees of many databases have these roots. */
-  replicaRoots: { kind: 57, form: 'request', by: 'leaderless/messages/peer-desk.ts' },
+  replicaRoots: { kind: 57, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
-  checkpoint: { kind: 64, form: 'request', by: 'multi-leader/roaming-clients.ts' },
+  checkpoint: { kind: 64, form: 'request', body: 'json', by: 'multi-leader/roaming-clients.ts' },
   /** A question for the region of a node, with its members and its leader. */
-  regionStanding: { kind: 65, form: 'request', by: 'multi-leader/regions/standings.ts' },
+  regionStanding: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/standings.ts' },
   /** A node that its region's log does not reach fetches the multi-leader databases. */
-  regionState: { kind: 66, form: 'request', by: 'log/replicated-log.ts' },
+  regionState: { kind: 66, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of multi-leader databases to the leader of its region. */
-  regionEdits: { kind: 67, form: 'request', by: 'log/replicated-log.ts' },
+  regionEdits: { kind: 67, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
   /** A question for the lasting replications that a node runs, or to try the ends of one that it would run. */
-  replications: { kind: 70, form: 'request', by: 'replicator/replications.ts' },
+  replications: { kind: 70, form: 'request', body: 'json', by: 'replicator/replications.ts' },
 
   /** Keystrokes and cursors in a document that people edit live at several nodes. */
-  liveEditing: { kind: 72, form: 'request', by: 'collaborate/pages.ts' },
+  liveEditing: { kind: 72, form: 'request', body: 'binary', by: 'collaborate/pages.ts' },
 
   /** A leader asks another one which multi-leader databases have changed. The answer waits until some have. */
-  streamNews: { kind: 80, form: 'request', by: 'multi-leader/stream/source.ts' },
+  streamNews: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
   /** A question for the next changes of one of these databases. */
-  streamBatch: { kind: 81, form: 'request', by: 'multi-leader/stream/source.ts' },
+  streamBatch: { kind: 81, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
   /** A question for revisions that did not come along with their changes. */
-  streamRevisions: { kind: 82, form: 'request', by: 'multi-leader/stream/source.ts' },
+  streamRevisions: { kind: 82, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
   /** A question for a piece of an attachment's content. */
-  streamContent: { kind: 83, form: 'request', by: 'multi-leader/stream/source.ts' },
+  streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
 
   /** A question whether a replica has the data that the session of a client has seen. */
-  sessionMarks: { kind: 90, form: 'request', by: 'sessions/questions.ts' },
+  sessionMarks: { kind: 90, form: 'request', body: 'json', by: 'sessions/questions.ts' },
   /** A question for the leaves of documents, before a write that may be a repetition is refused. */
-  sessionLeaves: { kind: 91, form: 'request', by: 'sessions/questions.ts' },
+  sessionLeaves: { kind: 91, form: 'request', body: 'json', by: 'sessions/questions.ts' },
 
   /** A question for the status and the health of a node, for the overview. */
-  report: { kind: 110, form: 'request', by: 'overview/reports.ts' },
+  report: { kind: 110, form: 'request', body: 'json', by: 'overview/reports.ts' },
   /** A node asks another one to record the steps of a document, and later for that record. */
-  trace: { kind: 111, form: 'request', by: 'traces/traces.ts' },
+  trace: { kind: 111, form: 'request', body: 'json', by: 'traces/traces.ts' },
 
   /** A question for the next records of a replica whose database changes its strategy. */
-  liveRecords: { kind: 120, form: 'request', by: 'wiring/switch-copying.ts' },
+  liveRecords: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
   /** The leader of a switch asks a node to take a step, and how it stands. */
-  switchQuestion: { kind: 124, form: 'request', by: 'cluster/switching/participant.ts' },
+  switchQuestion: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
   /** A question for the ids and leaves in the feed of a switch's base. */
-  switchFeed: { kind: 125, form: 'request', by: 'cluster/switching/participant.ts' },
+  switchFeed: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
-  regionLacks: { kind: 126, form: 'request', by: 'multi-leader/regions/missed-switches.ts' },
+  regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
 } as const satisfies Record<string, Message>;
+
+type Rows = typeof messages;
+export type DeclaredMessageName = {
+  [Name in keyof Rows]: Rows[Name]['body'] extends 'binary' ? never : Name;
+}[keyof Rows];

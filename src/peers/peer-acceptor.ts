@@ -260,6 +260,8 @@ export class PeerAcceptor {
 
   #answerError(stream: PeerStream, id: number, error: unknown): void {
     if (error instanceof PeerRefusal) {
+      // The sender may take a refusal for silence, so a malformed request would go unnoticed.
+      if (error.cause instanceof GarbageError) this.#options.onDefect(error);
       this.#answerRefused(stream, id, error.message);
       return;
     }

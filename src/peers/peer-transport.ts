@@ -88,6 +88,8 @@ export interface PeerTransport {
     bytes: MessageBytes,
     options: { readonly timeoutMs: number },
   ): Promise<Uint8Array>;
+  /** Logs a response that its reader could not decode. */
+  reportMalformed(error: Error): void;
   linkState(peer: string): LinkState;
   /** Tells that this node leads a write. A busy leader sends its peers a pulse. */
   noteWrite(): void;
@@ -105,6 +107,7 @@ export const noPeers: PeerTransport = {
   send: () => 'link_down',
   request: () =>
     Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
+  reportMalformed() {},
   linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
   noteWrite() {},
   close: async () => {},
@@ -183,6 +186,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
       if (link !== undefined) return link.request(kind, bytes, timeoutMs);
       return Promise.reject(new PeerRequestError('link_down', 'not_delivered', `${peer} is no peer`));
     },
+    reportMalformed: options.onDefect,
     linkState: (peer) => links.get(peer)?.state ?? { kind: 'down', reason: 'no peer', isRefused: false },
     noteWrite: () => pulse.noteWrite(),
     async close() {
