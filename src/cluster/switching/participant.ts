@@ -8,13 +8,11 @@ import { failure, TercetError } from '../../errors/errors.ts';
 import { countersOf, countersText } from '../../log/state-transfer/changes.ts';
 import type { CommandLog } from '../../log/writes/command-log.ts';
 import type { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { askPeer, jsonBytes, objectIn } from '../../peers/peer-json.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { tryRequestPeer } from '../../peers/typed-requests.ts';
 import { chapterAt } from '../../replication/chapters.ts';
-import type { FormerFeed } from '../../replication/former-feeds.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { within } from '../../runtime/within.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
@@ -24,10 +22,15 @@ import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Standing, SwitchQuestion } from './core/standing.ts';
-import { type FeedPage, Landmarks, readPage } from './landmarks.ts';
+import { Landmarks, readPage } from './landmarks.ts';
+import {
+  type Asked,
+  switchFeedMessage,
+  switchQuestionMessage,
+  type ToldStanding,
+} from './switch-messages.ts';
 
 const applyMsMax = 2_000;
-const pageMsMax = 10_000;
 
 export interface ParticipantContext {
   readonly self: string;
@@ -39,7 +42,7 @@ export interface ParticipantContext {
   readonly wholeness: Pick<Wholeness, 'holdsUp'>;
   readonly copying: SwitchCopying;
   readonly inbox: Pick<Inbox, 'answer'>;
-  readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
   /** Undefined: the node cannot tell. */
   readonly freeBytes: () => Promise<number | undefined>;
@@ -47,21 +50,6 @@ export interface ParticipantContext {
 }
 
 export type Roles = Parameters<SwitchCopying['steer']>[1];
-
-export interface Asked {
-  readonly name: string;
-  readonly reference: number;
-  /** The `prepare` in force, if there is one. */
-  readonly prepared?: number | undefined;
-  readonly roles?: Roles | undefined;
-  readonly question: SwitchQuestion;
-}
-
-export interface ToldStanding extends Standing {
-  readonly documents: number;
-  /** Once the feed has ended: what its readers need to go on in the next one. */
-  readonly feed?: Pick<FormerFeed, 'chapters' | 'landmarks'> | undefined;
-}
 
 export class Participant {
   readonly #context: ParticipantContext;
@@ -71,16 +59,12 @@ export class Participant {
   constructor(context: ParticipantContext) {
     this.#context = context;
     const { databases, inbox } = context;
-    const refuse = (cause: unknown) => Promise.reject(asRefusal(cause));
-    inbox.answer(messages.switchQuestion, (_, bytes) =>
-      this.#answer(objectIn(bytes) as unknown as Asked).then(jsonBytes, refuse),
-    );
-    inbox.answer(messages.switchFeed, (_, bytes) => {
-      const { base, name, since } = objectIn(bytes);
-      const database = typeof name === 'string' && databases.has(name) ? databases.get(name) : undefined;
+    inbox.answer(switchQuestionMessage, (_, asked) => this.#answer(asked));
+    inbox.answer(switchFeedMessage, (_, { base, name, since }) => {
+      const database = databases.has(name) ? databases.get(name) : undefined;
       if (database === undefined || database.incarnation !== base)
         throw new PeerRefusal('the base is not here');
-      return readPage(database, String(since)).then(jsonBytes, refuse);
+      return readPage(database, since);
     });
     databases.follow((name) => {
       if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared)
@@ -94,7 +78,7 @@ export class Participant {
     const askOne = (node: string) =>
       node === self
         ? within(clock, timeoutMs, this.#answer(asked).catch(unlessRefused))
-        : askPeer<ToldStanding>(transport, node, messages.switchQuestion, asked, timeoutMs);
+        : tryRequestPeer(transport, node, switchQuestionMessage, asked, timeoutMs);
     const told = await Promise.all(nodes.map(askOne));
     return new Map(nodes.flatMap((node, at) => (told[at] === undefined ? [] : [[node, told[at]]])));
   }
@@ -159,7 +143,7 @@ export class Participant {
     copying.steer(name, roles);
     const read = async (since: string) =>
       this.#begun.get(name) === begun
-        ? askPeer<FeedPage>(transport, roles.baseNode, messages.switchFeed, { name, base, since }, pageMsMax)
+        ? tryRequestPeer(transport, roles.baseNode, switchFeedMessage, { name, base, since })
         : undefined;
     begun.landmarks?.advance(database, read).catch(unlessRefused).catch(onDefect);
   }

@@ -29,7 +29,8 @@ import {
   type Standings,
   type SwitchQuestion,
 } from './core/standing.ts';
-import { Participant, type ParticipantContext, type Roles, type ToldStanding } from './participant.ts';
+import { Participant, type ParticipantContext, type Roles } from './participant.ts';
+import type { ToldStanding } from './switch-messages.ts';
 
 type Target = Switching['to'];
 
