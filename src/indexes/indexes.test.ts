@@ -14,9 +14,9 @@ import { Thread } from '../runtime/thread.ts';
 import type { IndexDefinition, OpenIndex, RowQuery } from '../services/indexes.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
 import { openPlainLevel } from '../store/plain-level.ts';
-import { IndexWork } from './index-work.ts';
 import { NodeIndexes, type NodeIndexesOptions } from './indexes.ts';
 import type { IndexedDatabase, IndexQuestion } from './questions.ts';
+import { IndexWork } from './thread/index-work.ts';
 
 const all: RowQuery = { inclusiveEnd: true, descending: false };
 const byYear: IndexDefinition = { kind: 'map', source: 'function (doc) { emit(doc.year, 1); }', library: {} };

@@ -127,7 +127,7 @@ export class NodeIndexes implements Indexes {
   constructor(options: NodeIndexesOptions) {
     this.#options = options;
     const { directory, limits = functionLimits } = options;
-    const module = new URL('./index-thread', import.meta.url);
+    const module = new URL('./thread/index-thread', import.meta.url);
     this.#thread = new Thread({ module, data: { directory, limits }, heapMegabytesMax });
     this.#answerMsMax = limits.timeMsMax + graceMs;
     this.#cleanups = new DueCleanups(options.databases, unusedMsMax);

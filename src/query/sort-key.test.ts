@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { readCollation } from '../indexes/collation.ts';
+import { readCollation } from '../indexes/thread/collation.ts';
 import { compareValues } from './collation.ts';
 import { groupPrefixEnd, SortKeys, valueEnd } from './sort-key.ts';
 import { TextOrder } from './text-order.ts';

@@ -25,8 +25,8 @@ const exceptions: readonly Exception[] = [
       'src/runtime/time-slices.ts': ['performance'],
       'src/collaborate/open-text.ts': ['performance'],
       'src/database/conflicts/conflict-settler.ts': ['performance'],
-      'src/indexes/index-work.ts': ['performance'],
-      'src/indexes/row-index.ts': ['performance'],
+      'src/indexes/thread/index-work.ts': ['performance'],
+      'src/indexes/thread/row-index.ts': ['performance'],
     },
   },
   {

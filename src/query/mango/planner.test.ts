@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { readCollation } from '../../indexes/collation.ts';
+import { readCollation } from '../../indexes/thread/collation.ts';
 import { compareCodeUnits } from '../code-units.ts';
 import { compareValues } from '../collation.ts';
 import { compileSelector } from '../selector.ts';

@@ -7,28 +7,26 @@
  */
 
 import { createHash, randomInt } from 'node:crypto';
-import type { IndexedPlace } from '../database/feed/index-feed.ts';
-import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
-import { isJsonObject } from '../document/json/json-values.ts';
-import { failure } from '../errors/errors.ts';
-import { type Engine, loadEngine } from '../functions/engine.ts';
-import { FunctionFault, type FunctionLimits, reasonLengthMax, Sandbox } from '../functions/sandbox.ts';
-import { supplementsFor } from '../functions/supplements.ts';
-import { builtInReducer, type Reducer } from '../query/built-in-reduces.ts';
-import { compileSelector } from '../query/selector.ts';
-import { SortKeys } from '../query/sort-key.ts';
-import { TextOrder } from '../query/text-order.ts';
-import { interruptible } from '../runtime/safepoints.ts';
+import type { IndexedPlace } from '../../database/feed/index-feed.ts';
+import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
+import { isJsonObject } from '../../document/json/json-values.ts';
+import { failure } from '../../errors/errors.ts';
+import { type Engine, loadEngine } from '../../functions/engine.ts';
+import { FunctionFault, type FunctionLimits, reasonLengthMax, Sandbox } from '../../functions/sandbox.ts';
+import { supplementsFor } from '../../functions/supplements.ts';
+import { builtInReducer, type Reducer } from '../../query/built-in-reduces.ts';
+import { compileSelector } from '../../query/selector.ts';
+import { SortKeys } from '../../query/sort-key.ts';
+import { TextOrder } from '../../query/text-order.ts';
+import { interruptible } from '../../runtime/safepoints.ts';
 import type {
   IndexDefinition,
   IndexFigures,
   IndexReduce,
   ReducedGroup,
   RowQuery,
-} from '../services/indexes.ts';
-import { openPlainLevel, type PlainLevel } from '../store/plain-level.ts';
-import { readCollation } from './collation.ts';
-import { IndexSizes } from './index-sizes.ts';
+} from '../../services/indexes.ts';
+import { openPlainLevel, type PlainLevel } from '../../store/plain-level.ts';
 import {
   type ChangedDocument,
   type DocumentFailure,
@@ -40,7 +38,9 @@ import {
   requireRunning,
   revisionIn,
   type StoredDocument,
-} from './questions.ts';
+} from '../questions.ts';
+import { readCollation } from './collation.ts';
+import { IndexSizes } from './index-sizes.ts';
 import { RowCache } from './row-cache.ts';
 import { type EmittedRow, type IndexedDocument, RowIndex, type RowRange, u32 } from './row-index.ts';
 import { isOverflow, userReducer } from './user-reducer.ts';

@@ -1,8 +1,8 @@
 /** A user's reduce function, with the interface of a built-in one. */
 
-import { failure } from '../errors/errors.ts';
-import { FunctionFault, type Sandbox } from '../functions/sandbox.ts';
-import type { Reducer } from '../query/built-in-reduces.ts';
+import { failure } from '../../errors/errors.ts';
+import { FunctionFault, type Sandbox } from '../../functions/sandbox.ts';
+import type { Reducer } from '../../query/built-in-reduces.ts';
 
 /** A longer reduction must be at most half as long as its input. Otherwise queries would carry whole documents. */
 const reductionLengthMin = 4_906;

@@ -4,8 +4,8 @@
  * LevelDB tells only the size of its files, and new rows reach them late. So rows count as written until their range is compacted.
  */
 
-import { failure } from '../errors/errors.ts';
-import type { PlainLevel } from '../store/plain-level.ts';
+import { failure } from '../../errors/errors.ts';
+import type { PlainLevel } from '../../store/plain-level.ts';
 import type { IndexedDocument } from './row-index.ts';
 import { u32 } from './row-index.ts';
 

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import type { CollationData } from '../query/text-order.ts';
+import type { CollationData } from '../../query/text-order.ts';
 
 const manifest = createRequire(import.meta.url).resolve('tercet/package.json');
 

@@ -1,13 +1,13 @@
 /** The thread that keeps the indexes of a node. It runs users' functions, so the node may end it in the middle of a question. */
 
 import { workerData } from 'node:worker_threads';
-import { TercetError } from '../errors/errors.ts';
-import { endOnlyAtSafepoints } from '../runtime/safepoints.ts';
-import type { ThreadData } from '../runtime/thread.ts';
-import { answerQuestions } from '../runtime/thread-port.ts';
-import { discardPlainLevel, failureOfLevel } from '../store/plain-level.ts';
+import { TercetError } from '../../errors/errors.ts';
+import { endOnlyAtSafepoints } from '../../runtime/safepoints.ts';
+import type { ThreadData } from '../../runtime/thread.ts';
+import { answerQuestions } from '../../runtime/thread-port.ts';
+import { discardPlainLevel, failureOfLevel } from '../../store/plain-level.ts';
+import type { IndexQuestion, ToldError } from '../questions.ts';
 import { IndexClosed, IndexWork, type IndexWorkOptions } from './index-work.ts';
-import type { IndexQuestion, ToldError } from './questions.ts';
 
 const { data: options, state } = workerData as ThreadData<IndexWorkOptions>;
 endOnlyAtSafepoints(state);

@@ -15,10 +15,10 @@
  * 2. A reader keeps the snapshot and the list of stretches with which it began.
  */
 
-import type { ReducedRow, Reducer } from '../query/built-in-reduces.ts';
-import { compareValues } from '../query/collation.ts';
-import { groupPrefixEnd, type SortKeys } from '../query/sort-key.ts';
-import type { PlainLevel, PlainSnapshot } from '../store/plain-level.ts';
+import type { ReducedRow, Reducer } from '../../query/built-in-reduces.ts';
+import { compareValues } from '../../query/collation.ts';
+import { groupPrefixEnd, type SortKeys } from '../../query/sort-key.ts';
+import type { PlainLevel, PlainSnapshot } from '../../store/plain-level.ts';
 import { RowCache, StretchRows } from './row-cache.ts';
 
 /** Rows in a stretch. More rows make the ends of a query slower, and fewer make more stretches. */
