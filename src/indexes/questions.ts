@@ -1,8 +1,15 @@
-/** The questions of the node to the thread that keeps its indexes. */
+/** The requests that the main thread (thread-client.ts) sends to the index thread (thread/index-work.ts), and their answers. */
 
 import type { IndexedPlace } from '../database/feed/index-feed.ts';
-import { type ErrorCode, failure } from '../errors/errors.ts';
+import type { ErrorCode } from '../errors/errors.ts';
 import type { IndexDefinition, IndexReduce, RowQuery } from '../services/indexes.ts';
+import type { MapFailures } from './map-failures.ts';
+
+/** After this time a question ends at its next chance, so that other databases have their turn. */
+export const turnMs = 150;
+
+/** Tells the main thread that the thread is alive, and what it works on. */
+export type GiveSign = (sign: unknown) => void;
 
 /** The replica of a database that an index follows. If the incarnation or the number changes, it is another database. */
 export interface IndexedDatabase {
@@ -10,47 +17,12 @@ export interface IndexedDatabase {
   readonly incarnation: string;
 }
 
-export interface IndexState {
+export interface IndexState extends MapFailures {
   /** Identifies the index in later questions. */
   readonly index: number;
   /** Undefined: the index is still empty. */
   readonly at: IndexedPlace | undefined;
   readonly rowCount: number;
-  /** Number of documents without rows because the function failed, and the last error. */
-  readonly failures: number;
-  readonly lastFailure: DocumentFailure | undefined;
-  /** Documents for which the function took too long or too much memory. */
-  readonly overLimit: readonly StoredDocument[];
-}
-
-export interface DocumentFailure {
-  readonly id: string;
-  readonly reason: string;
-}
-
-export interface StoredDocument {
-  readonly id: string;
-  readonly revision: string;
-}
-
-/** An index stops after this many documents over a limit: each thousand of them would cost minutes. */
-const overLimitMax = 10;
-const shownIdLengthMax = 100;
-
-export function isRunning({ overLimit }: Pick<IndexState, 'overLimit'>): boolean {
-  return overLimit.length < overLimitMax;
-}
-
-/** @throws TercetError `function_failed` when the index has stopped */
-export function requireRunning(state: Pick<IndexState, 'lastFailure' | 'overLimit'>): void {
-  if (isRunning(state)) return;
-  const { lastFailure, overLimit } = state;
-  const shown = (id = '') => JSON.stringify(id.slice(0, shownIdLengthMax));
-  throw failure(
-    'function_failed',
-    `The map function failed for ${overLimit.length} documents, the last time for ${shown(lastFailure?.id)}: ` +
-      `${lastFailure?.reason}. Change the function, or these documents: ${overLimit.map(({ id }) => shown(id)).join(', ')}.`,
-  );
 }
 
 /** A document as JSON, in the form that clients see. Without text it loses its rows. */
@@ -82,6 +54,7 @@ export type IndexQuestion =
       readonly areNew: boolean;
       /** The place at which the index must be. An earlier batch may have failed. */
       readonly after: number;
+      /** The place in the feed up to which the batch goes. */
       readonly through: IndexedPlace;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
@@ -124,6 +97,16 @@ export type IndexQuestion =
       readonly database: IndexedDatabase;
       readonly definitions: readonly IndexDefinition[];
     };
+
+export type IndexRequest<Kind extends IndexQuestion['kind']> = Extract<IndexQuestion, { kind: Kind }>;
+
+/** Whether this is a user's function, and no built-in one such as `_sum`. */
+export function isUserReduce(reduce: IndexReduce | undefined): boolean {
+  return reduce?.source.startsWith('_') === false;
+}
+
+/** The index has to be opened before this question: the thread is new, or the index was removed. */
+export class IndexClosed extends Error {}
 
 /** Some items of an answer. A cursor asks for more. */
 export interface Page<Item> {

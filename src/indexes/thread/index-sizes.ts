@@ -1,35 +1,36 @@
 /**
- * The room that the indexes of a database take together, for databases with a size. This runs in the thread of indexes.
+ * The room that the indexes of a database take together, for databases with a size.
  *
  * LevelDB tells only the size of its files, and new rows reach them late. So rows count as written until their range is compacted.
  */
 
 import { failure } from '../../errors/errors.ts';
 import type { PlainLevel } from '../../store/plain-level.ts';
+import type { IndexCatalog } from './index-catalog.ts';
 import type { IndexedDocument } from './row-index.ts';
-import { u32 } from './row-index.ts';
+import { indexKeyRange } from './row-keys.ts';
 
 /** About what the keys of a row take besides its own key and id. */
 const rowBytes = 30;
 
 export class IndexSizes {
   readonly #level: PlainLevel;
-  readonly #indexesOf: (database: number) => Promise<readonly number[]>;
+  readonly #catalog: IndexCatalog;
   /** By the number of the database. */
   readonly #written = new Map<number, number>();
 
-  constructor(level: PlainLevel, indexesOf: (database: number) => Promise<readonly number[]>) {
+  constructor(level: PlainLevel, catalog: IndexCatalog) {
     this.#level = level;
-    this.#indexesOf = indexesOf;
+    this.#catalog = catalog;
   }
 
   /** @param options.reclaims frees the room of replaced rows first, which makes the figure exact */
   async bytes(database: number, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
     let bytes = 0;
-    for (const index of await this.#indexesOf(database)) {
-      const [from, to] = [u32(index), u32(index + 1)];
-      if (reclaims) await this.#level.compactRange(from, to);
-      bytes += await this.#level.approximateSize(from, to);
+    for (const index of await this.#catalog.indexesOf(database)) {
+      const { gte, lt } = indexKeyRange(index);
+      if (reclaims) await this.#level.compactRange(gte, lt);
+      bytes += await this.#level.approximateSize(gte, lt);
     }
     if (reclaims) this.#written.delete(database);
     return bytes + (this.#written.get(database) ?? 0);

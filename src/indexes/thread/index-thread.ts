@@ -6,8 +6,8 @@ import { endOnlyAtSafepoints } from '../../runtime/safepoints.ts';
 import type { ThreadData } from '../../runtime/thread.ts';
 import { answerQuestions } from '../../runtime/thread-port.ts';
 import { discardPlainLevel, failureOfLevel } from '../../store/plain-level.ts';
-import type { IndexQuestion, ToldError } from '../questions.ts';
-import { IndexClosed, IndexWork, type IndexWorkOptions } from './index-work.ts';
+import { IndexClosed, type IndexQuestion, type ToldError } from '../questions.ts';
+import { IndexWork, type IndexWorkOptions } from './index-work.ts';
 
 const { data: options, state } = workerData as ThreadData<IndexWorkOptions>;
 endOnlyAtSafepoints(state);

@@ -5,6 +5,8 @@
  * The key is the stretch itself. A change of its rows replaces that object (row-index.ts), so an entry is never out of date.
  */
 
+import { countLeading } from './row-summaries.ts';
+
 /** About the memory of a row beside the characters of its key and text. */
 const rowOverheadBytes = 64;
 
@@ -28,13 +30,7 @@ export class StretchRows {
 
   #rowsBefore(bound: Buffer): number {
     const wanted = bound.toString('latin1');
-    let [low, high] = [0, this.#keys.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#keys[middle]! < wanted) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countLeading(this.#keys, (key) => key < wanted);
   }
 }
 

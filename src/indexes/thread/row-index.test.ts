@@ -10,7 +10,8 @@ import { TextOrder } from '../../query/text-order.ts';
 import { openPlainLevel, type PlainLevel } from '../../store/plain-level.ts';
 import { readCollation } from './collation.ts';
 import { RowCache } from './row-cache.ts';
-import { type EmittedRow, type Group, RowIndex } from './row-index.ts';
+import type { Group } from './row-groups.ts';
+import { type EmittedRow, RowIndex } from './row-index.ts';
 
 const sortKeys = new SortKeys(new TextOrder(readCollation()));
 const byKey = (a: unknown, b: unknown) => Buffer.compare(sortKeys.of(a), sortKeys.of(b));
@@ -99,40 +100,45 @@ it('says what all rows together say, after any history', async () => {
         if (isRefreshed) await index.refresh(sum, 100);
         if (isReopened) index = await RowIndex.open<number>(level, number, sortKeys);
         const expected = model.rows();
-        const texts = await all(index.rows({}, { descending: false }));
+        const full = index.keys.rows;
+        const texts = await all(index.rows(full, { descending: false }));
         expect(texts.map((text) => JSON.parse(text))).toEqual(expected);
         expect(index.rowCount).toBe(expected.length);
         expect(index.header).toBe(at);
         for (const depth of [0, 1, 2, undefined]) {
           const groups = model.groups(expected, depth);
           const asked = { level: depth, reducer: sum };
-          expect(await all(index.groups({}, { ...asked, descending: false }))).toEqual(groups);
-          const back = await all(index.groups({}, { ...asked, descending: true }));
+          expect(await all(index.groups(full, { ...asked, descending: false }))).toEqual(groups);
+          const back = await all(index.groups(full, { ...asked, descending: true }));
           expect(back.map(({ value }) => value)).toEqual(groups.map(({ value }) => value).reverse());
         }
         const skip = expected.length >> 1;
-        expect(await all(index.rows({}, { descending: false, skip }))).toEqual(texts.slice(skip));
-        expect(await all(index.rows({}, { descending: true, skip }))).toEqual(texts.toReversed().slice(skip));
+        expect(await all(index.rows(full, { descending: false, skip }))).toEqual(texts.slice(skip));
+        expect(await all(index.rows(full, { descending: true, skip }))).toEqual(
+          texts.toReversed().slice(skip),
+        );
         const middle = expected[Math.floor(expected.length / 2)];
         if (middle === undefined) continue;
-        const from = index.boundOf(middle.key, { id: middle.id, behind: false });
+        const from = index.keys.boundOf(middle, { behind: false });
+        const before = { ...full, to: from };
+        const rest = { ...full, from };
         const left = expected.slice(
           expected.findIndex((row) => row.id === middle.id && byKey(row.key, middle.key) === 0),
         );
-        expect(await index.count({ from })).toBe(left.length);
-        expect(await all(index.rows({ from }, { descending: false, skip: 65 }))).toHaveLength(
+        expect(await index.count(rest)).toBe(left.length);
+        expect(await all(index.rows(rest, { descending: false, skip: 65 }))).toHaveLength(
           Math.max(0, left.length - 65),
         );
-        expect(await all(index.rows({ to: from }, { descending: true, skip: 65 }))).toHaveLength(
+        expect(await all(index.rows(before, { descending: true, skip: 65 }))).toHaveLength(
           Math.max(0, expected.length - left.length - 65),
         );
-        expect(
-          await all(index.groups({ from }, { descending: false, level: undefined, reducer: sum })),
-        ).toEqual(model.groups(left, undefined));
-        expect(await index.count({ to: from })).toBe(expected.length - left.length);
+        expect(await all(index.groups(rest, { descending: false, level: undefined, reducer: sum }))).toEqual(
+          model.groups(left, undefined),
+        );
+        expect(await index.count(before)).toBe(expected.length - left.length);
       }
       await index.clear();
-      expect(await all(index.rows({}, { descending: false }))).toEqual([]);
+      expect(await all(index.rows(index.keys.rows, { descending: false }))).toEqual([]);
     }),
     { numRuns: 40 },
   );
@@ -142,7 +148,7 @@ it('keeps the last rows of a document that a batch has twice', async () => {
   const index = await RowIndex.open<number>(await openLevel(), 1, sortKeys);
   const emitted = (...keys: number[]) => ({ id: 'a', rows: keys.map((one) => ({ key: one, value: 1 })) });
   await index.apply([emitted(1, 2), emitted(3)], 1);
-  const texts = await all(index.rows({}, { descending: false }));
+  const texts = await all(index.rows(index.keys.rows, { descending: false }));
   expect(texts.map((text) => JSON.parse(text))).toEqual([{ id: 'a', key: 3, value: 1 }]);
   expect(index.rowCount).toBe(1);
 });
@@ -158,7 +164,8 @@ it('gives the same short pages and counts through its cache, also after changes 
     for (const [changed, queries] of history) {
       await index.apply(changed, 0);
       for (const asked of queries) {
-        const range = { [asked.descending ? 'to' : 'from']: index.boundOf(asked.key, { behind: false }) };
+        const bound = index.keys.boundOf(asked, { behind: false });
+        const range = { ...index.keys.rows, [asked.descending ? 'to' : 'from']: bound };
         const expected = await all(index.rows(range, asked));
         const page = await index.shortPage(range, asked);
         expect(await index.count(range)).toBe(expected.length);

@@ -3,15 +3,25 @@
 import { failure } from '../../errors/errors.ts';
 import { FunctionFault, type Sandbox } from '../../functions/sandbox.ts';
 import type { Reducer } from '../../query/built-in-reduces.ts';
+import type { GiveSign } from '../questions.ts';
 
 /** A longer reduction must be at most half as long as its input. Otherwise queries would carry whole documents. */
 const reductionLengthMin = 4_906;
 
+/** A user's function, by its number in a sandbox of its own. */
+export interface CompiledFunction {
+  readonly sandbox: Sandbox;
+  readonly number: number;
+}
+
 export function userReducer(
   name: string,
-  { number, sandbox }: { readonly sandbox: Sandbox; readonly number: number },
+  { number, sandbox }: CompiledFunction,
+  giveSign: GiveSign,
 ): Reducer {
   const call = (keys: string, values: string, isRereduce: boolean): unknown => {
+    // A user's function may never return, so each call is announced first.
+    giveSign('reduce');
     let text: string;
     try {
       text = sandbox.call('reduce', number, keys, values, isRereduce);

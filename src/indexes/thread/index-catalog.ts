@@ -1,0 +1,128 @@
+/**
+ * The list of a node's indexes. It gives index-work.ts the number of an index, and removes the indexes that nobody uses.
+ *
+ *     store: 0 0 0 0 │ database, incarnation, digest of the definition   → number of the index
+ *            number  │ its rows: row-keys.ts
+ */
+
+import { supplementsFor } from '../../functions/supplements.ts';
+import { digest128 } from '../../runtime/digest.ts';
+import type { IndexDefinition, IndexReduce } from '../../services/indexes.ts';
+import type { PlainLevel } from '../../store/plain-level.ts';
+import type { IndexedDatabase, IndexRequest } from '../questions.ts';
+import { indexKeyRange, u32 } from './row-keys.ts';
+
+const lastNumberKey = Buffer.of(0, 0, 0, 0);
+
+export class IndexCatalog {
+  readonly #level: PlainLevel;
+  readonly #close: (index: number) => void;
+
+  /** @param close called before an index is removed */
+  constructor(level: PlainLevel, close: (index: number) => void) {
+    this.#level = level;
+    this.#close = close;
+  }
+
+  async find(database: IndexedDatabase, definition: IndexDefinition): Promise<number | undefined> {
+    return (await this.#level.get(catalogKey(database, definition)))?.readUInt32BE();
+  }
+
+  async nextNumber(): Promise<number> {
+    const last = await this.#level.get(lastNumberKey);
+    const number = (last?.readUInt32BE() ?? 0) + 1;
+    await this.#level.put(lastNumberKey, u32(number));
+    return number;
+  }
+
+  add(database: IndexedDatabase, definition: IndexDefinition, number: number): Promise<void> {
+    return this.#level.put(catalogKey(database, definition), entry({ number }));
+  }
+
+  async indexesOf(database: number): Promise<readonly number[]> {
+    return (await this.#entriesOf(database)).map(([, value]) => entryIn(value).number);
+  }
+
+  async keep({ database, definitions, nowMs, unusedMsMax }: IndexRequest<'keep'>): Promise<void> {
+    const kept = new Set(
+      definitions.map((definition) => catalogKey(database, definition).toString('latin1')),
+    );
+    for (const [key, value] of await this.#entriesOf(database.number)) {
+      const { number, unusedSinceMs } = entryIn(value);
+      const isUsed = kept.has(key.toString('latin1'));
+      if (isUsed && unusedSinceMs !== undefined) await this.#level.put(key, entry({ number }));
+      if (isUsed) continue;
+      if (nowMs - (unusedSinceMs ?? nowMs) >= unusedMsMax) await this.#remove(key, number);
+      else if (unusedSinceMs === undefined)
+        await this.#level.put(key, entry({ number, unusedSinceMs: nowMs }));
+    }
+  }
+
+  async keepDatabases(numbers: ReadonlySet<number>): Promise<void> {
+    const range = { gte: databasePrefix(0), lt: Buffer.of(0, 0, 0, 0, 2) };
+    for (const [key, value] of await this.#level.iterator(range).all()) {
+      const database = key.readUInt32BE(databasePrefix(0).length - 4);
+      if (!numbers.has(database)) await this.#remove(key, entryIn(value).number);
+    }
+  }
+
+  #entriesOf(database: number): Promise<[Buffer, Buffer][]> {
+    return this.#level.iterator({ gte: databasePrefix(database), lt: databasePrefix(database + 1) }).all();
+  }
+
+  async #remove(key: Buffer, number: number): Promise<void> {
+    this.#close(number);
+    await this.#level.clear(indexKeyRange(number));
+    await this.#level.del(key);
+  }
+}
+
+/** The name under which the reductions of a user's function are stored. */
+export function reductionNameOf(reduce: IndexReduce): string {
+  return digestOf(withEdition(reduce));
+}
+
+function databasePrefix(number: number): Buffer {
+  return Buffer.concat([Buffer.of(0, 0, 0, 0, 1), u32(number)]);
+}
+
+function catalogKey({ incarnation, number }: IndexedDatabase, definition: IndexDefinition): Buffer {
+  const digest = Buffer.from(digestOf([incarnation, withEdition(definition)]), 'hex');
+  return Buffer.concat([databasePrefix(number), digest]);
+}
+
+/**
+ * Rows and reductions are stored under the digest of their definition. A release that gives some definitions other results gives
+ * them a new edition, so that they alone are computed again. Edition 2 covers selectors, and functions with dates, languages or
+ * `RegExp`.
+ */
+function withEdition(definition: IndexDefinition | IndexReduce): object {
+  const isSecond =
+    'source' in definition
+      ? supplementsFor(JSON.stringify(definition)).length > 0
+      : definition.filter !== undefined;
+  return isSecond ? { ...definition, edition: 2 } : definition;
+}
+
+function digestOf(value: unknown): string {
+  return digest128(Buffer.from(JSON.stringify(value)));
+}
+
+/** The entry of an index in the catalog. */
+interface CatalogEntry {
+  readonly number: number;
+  /** The time since which no design document names it. */
+  readonly unusedSinceMs?: number;
+}
+
+function entry({ number, unusedSinceMs }: CatalogEntry): Buffer {
+  if (unusedSinceMs === undefined) return u32(number);
+  const since = Buffer.alloc(8);
+  since.writeDoubleBE(unusedSinceMs);
+  return Buffer.concat([u32(number), since]);
+}
+
+function entryIn(value: Buffer): CatalogEntry {
+  const number = value.readUInt32BE();
+  return value.length === 4 ? { number } : { number, unusedSinceMs: value.readDoubleBE(4) };
+}
