@@ -8,8 +8,8 @@ const retryMs = 500;
 
 export interface FollowerContext {
   readonly clock: Clock;
-  /** `all`: the step has fetched everything that existed when it began. */
-  readonly step: () => Promise<'all' | 'more'>;
+  /** `all`: the step has fetched everything that existed when it began. The signal aborts at `stop`. */
+  readonly step: (signal: AbortSignal) => Promise<'all' | 'more'>;
   /** Says for people why a step failed. */
   readonly reasonOf: (error: unknown) => string;
 }
@@ -54,7 +54,7 @@ export class Follower {
 
   async #follow(step: FollowerContext['step']): Promise<NextRun> {
     this.#served.push(...this.#waiting.splice(0));
-    const outcome = await step();
+    const outcome = await step(this.#task.signal);
     this.failure = undefined;
     if (outcome === 'more') return 'at_once';
     for (const resolve of this.#served.splice(0)) resolve(true);

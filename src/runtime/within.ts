@@ -12,6 +12,23 @@ export function within<Result>(
   });
 }
 
+/**
+ * The result of the work, or undefined once the signal aborts. Work that has begun goes on. A part that closes uses this for a
+ * request whose response may take longer than a node has for stopping.
+ */
+export function unlessAborted<Result>(
+  signal: AbortSignal,
+  work: () => Promise<Result>,
+): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) return resolve(undefined);
+    const giveUp = () => resolve(undefined);
+    signal.addEventListener('abort', giveUp);
+    const forget = () => signal.removeEventListener('abort', giveUp);
+    void work().then(resolve, reject).finally(forget);
+  });
+}
+
 /** Gives the work a signal that aborts once the time is over, as that of `AbortSignal.timeout` does. No timer stays behind. */
 export async function withTimeout<Result>(
   clock: Clock,

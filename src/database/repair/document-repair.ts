@@ -14,6 +14,7 @@ import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { unlessAborted } from '../../runtime/within.ts';
 import { databaseNumberOf } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { Database } from '../database.ts';
@@ -83,7 +84,7 @@ export class DocumentRepair extends BackgroundTask {
     const documents = found.filter(({ isGivenUp }) => !isGivenUp || mayTryAll);
     for (let at = 0; at < documents.length && !this.isClosed; at += documentsTogether) {
       const damaged = documents.slice(at, at + documentsTogether);
-      const copies = await unlessStopped(copiesOf(database, damaged, this.signal), this.signal);
+      const copies = await unlessAborted(this.signal, () => copiesOf(database, damaged, this.signal));
       if (copies === undefined) return;
       for (const each of damaged) await this.#end(database, each, copies);
     }
@@ -147,15 +148,6 @@ export class DocumentRepair extends BackgroundTask {
     this.#told.add(name);
     this.#options.log[level](about, text);
   }
-}
-
-/** Undefined once the signal aborts, because an answer may take longer than a node has for stopping. */
-function unlessStopped<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
-  const stopped = new Promise<undefined>((resolve) => {
-    if (signal.aborted) resolve(undefined);
-    signal.addEventListener('abort', () => resolve(undefined), { once: true });
-  });
-  return Promise.race([work, stopped]);
 }
 
 interface About extends Readonly<Record<string, unknown>> {

@@ -10,8 +10,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import type { Counters } from '../../database/writing/turn.ts';
-import { Follower } from '../../runtime/follower.ts';
-import type { Clock } from '../../runtime/ports.ts';
+import type { Follower } from '../../runtime/follower.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Operation } from '../../store/store.ts';
 import { forgetReached, noteReached, type ReachedCopy } from '../catalog/reached-copies.ts';
@@ -21,7 +20,6 @@ import { LiveReader, type LiveReaderContext, type RemoteReplica } from './live-r
 
 export interface LiveCopyContext extends LiveReaderContext {
   readonly databases: Databases;
-  readonly clock: Clock;
 }
 
 export interface CopyStanding {
@@ -39,7 +37,6 @@ type Try = Pick<ReachedCopy, 'closed' | 'prepared'>;
 
 export class LiveCopy {
   readonly replica: RemoteReplica;
-  readonly #context: LiveCopyContext;
   readonly #databases: Databases;
   readonly #reader: LiveReader;
   #follower: Follower;
@@ -50,26 +47,20 @@ export class LiveCopy {
 
   constructor(context: LiveCopyContext, replica: RemoteReplica) {
     this.replica = replica;
-    this.#context = context;
     this.#databases = context.databases;
     this.#reader = new LiveReader(context, replica, {
       beginAnew: () => this.#remove(),
       take: (piece) => this.#store(piece),
     });
-    this.#follower = this.#follow();
+    this.#follower = this.#reader.follow();
   }
 
   standing(): CopyStanding {
-    const [counters, bytes, { failure }, { from }] = [
-      this.#counters,
-      this.#bytes,
-      this.#follower,
-      this.replica,
-    ];
-    const known = { counters, bytes, number: this.#number };
+    const [{ failure }, { from }] = [this.#follower, this.replica];
+    const known = { counters: this.#counters, bytes: this.#bytes, number: this.#number };
     if (failure !== undefined) return { ...known, hindrance: `cannot copy from ${from} (${failure})` };
-    const progress = `copies the database from ${from}, ${Math.floor(bytes / 1e6)} MB so far`;
-    return { ...known, hindrance: counters === undefined ? progress : undefined };
+    const progress = `copies the database from ${from}, ${Math.floor(known.bytes / 1e6)} MB so far`;
+    return { ...known, hindrance: known.counters === undefined ? progress : undefined };
   }
 
   get isFailing(): boolean {
@@ -98,12 +89,11 @@ export class LiveCopy {
   async resumeUnless(closed: number | undefined): Promise<void> {
     if (this.#heldFor === undefined || this.#heldFor.closed === closed) return;
     await this.#release();
-    this.#follower = this.#follow();
+    this.#follower = this.#reader.follow();
   }
 
   /** Removes the records, unless they have become a replica. */
   async abandon(): Promise<void> {
-    this.#reader.stop();
     await this.#follower.stop();
     await this.#release();
     this.#remove();
@@ -111,16 +101,7 @@ export class LiveCopy {
 
   /** Leaves the records to the next start. */
   close(): Promise<void> {
-    this.#reader.stop();
     return this.#follower.stop();
-  }
-
-  #follow(): Follower {
-    return new Follower({
-      clock: this.#context.clock,
-      step: () => this.#reader.step(),
-      reasonOf: (error) => this.#reader.reasonOf(error),
-    });
   }
 
   async #release(): Promise<void> {

@@ -1,17 +1,20 @@
 /** Reads the records of a replica at another node, and then its batches: the other end of live-source.ts. */
 
-import { failure, TercetError } from '../../errors/errors.ts';
+import { TercetError } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { jsonBytes } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import type { Random } from '../../runtime/ports.ts';
+import { Follower } from '../../runtime/follower.ts';
+import type { Clock, Random } from '../../runtime/ports.ts';
+import { unlessAborted } from '../../runtime/within.ts';
 import { decodeLivePiece, type LivePiece, type LiveRecord, type LiveReplica } from './live-codec.ts';
 
 const pieceMsMax = 30_000;
 
 export interface LiveReaderContext {
   readonly transport: Pick<PeerTransport, 'request'>;
+  readonly clock: Clock;
   readonly random: Random;
   readonly onDefect: (error: unknown) => void;
 }
@@ -38,8 +41,6 @@ export class LiveReader {
   #begun: readonly LiveRecord[] = [];
   /** Whether the present piece was asked for already. The source then repeats its answer, which knows of no later batch. */
   #wasAsked = false;
-  #isStopped = false;
-  #abandonQuestion: () => void = () => {};
 
   constructor(context: LiveReaderContext, replica: RemoteReplica, sink: LiveSink) {
     this.#context = context;
@@ -48,11 +49,26 @@ export class LiveReader {
     this.#session = context.random.hex(8);
   }
 
-  /** Fetches one piece; a step for a Follower. */
-  async step(): Promise<'all' | 'more'> {
+  /** Reads on from the last piece, until the result is stopped. */
+  follow(): Follower {
+    const { clock } = this.#context;
+    return new Follower({ clock, step: (signal) => this.#step(signal), reasonOf: this.reasonOf });
+  }
+
+  readonly reasonOf = (error: unknown): string => {
+    if (error instanceof PeerRequestError || error instanceof TercetError) return error.message;
+    this.#context.onDefect(error);
+    return 'an internal error';
+  };
+
+  /** Fetches one piece. */
+  async #step(signal: AbortSignal): Promise<'all' | 'more'> {
     const mayBeOld = this.#wasAsked;
     this.#wasAsked = true;
-    const piece = decodeLivePiece(await this.#ask());
+    const bytes = await unlessAborted(signal, () => this.#ask());
+    if (bytes === undefined) return 'more';
+    // The buffer in which the answer arrived may be used again.
+    const piece = decodeLivePiece(new Uint8Array(bytes));
     if (piece === undefined) {
       [this.#session, this.#piece, this.#begun] = [this.#context.random.hex(8), 0, []];
       this.#sink.beginAnew();
@@ -66,28 +82,11 @@ export class LiveReader {
     return piece.hasMore || mayBeOld ? 'more' : 'all';
   }
 
-  /** Makes a step fail that waits for the other node. */
-  stop(): void {
-    this.#isStopped = true;
-    this.#abandonQuestion();
-  }
-
-  reasonOf(error: unknown): string {
-    if (error instanceof PeerRequestError || error instanceof TercetError) return error.message;
-    this.#context.onDefect(error);
-    return 'an internal error';
-  }
-
   #ask(): Promise<Uint8Array> {
     const { from, ...replica } = this.#replica;
     const request = jsonBytes({ ...replica, session: this.#session, piece: this.#piece });
-    return new Promise((resolve, reject) => {
-      this.#abandonQuestion = () => reject(failure('service_unavailable', 'The copying was stopped.'));
-      if (this.#isStopped) return this.#abandonQuestion();
-      this.#context.transport
-        .request(from, messages.liveRecords.kind, request, { timeoutMs: pieceMsMax })
-        // The buffer in which the answer arrived may be used again.
-        .then((bytes) => resolve(new Uint8Array(bytes)), reject);
+    return this.#context.transport.request(from, messages.liveRecords.kind, request, {
+      timeoutMs: pieceMsMax,
     });
   }
 }

@@ -20,6 +20,7 @@ import { jsonBytes } from '../../peers/peer-json.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
+import { unlessAborted } from '../../runtime/within.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { AppliedLog } from '../catalog/applied-log.ts';
@@ -71,7 +72,6 @@ const attemptsMax = 40;
 export class StateTarget extends BackgroundTask {
   readonly #context: StateTargetContext;
   #need: StateNeed | undefined;
-  #abandonQuestion: () => void = () => {};
 
   constructor(context: StateTargetContext) {
     const onFailure = (err: unknown) =>
@@ -84,12 +84,6 @@ export class StateTarget extends BackgroundTask {
   need(need: StateNeed): void {
     if (this.#need?.from !== need.from || this.#need.scope !== need.scope) this.#need = need;
     this.wake();
-  }
-
-  override close(): Promise<void> {
-    const closing = super.close();
-    this.#abandonQuestion();
-    return closing;
   }
 
   async #run(): Promise<void> {
@@ -218,14 +212,12 @@ export class StateTarget extends BackgroundTask {
   }
 
   /** Rejects early when the target is closed. */
-  #ask(peer: string, request: StateRequest, timeoutMs: number): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const closing = failure('service_unavailable', 'The node is closing.');
-      if (this.isClosed) return reject(closing);
-      this.#abandonQuestion = () => reject(closing);
-      // The copy lets the rest of the received buffer be freed, and does not change with it.
-      const answer = this.#context.request(peer, jsonBytes(request), timeoutMs);
-      answer.then((bytes) => resolve(new Uint8Array(bytes)), reject);
-    });
+  async #ask(peer: string, request: StateRequest, timeoutMs: number): Promise<Uint8Array> {
+    const bytes = await unlessAborted(this.signal, () =>
+      this.#context.request(peer, jsonBytes(request), timeoutMs),
+    );
+    if (bytes === undefined) throw failure('service_unavailable', 'The node is closing.');
+    // The copy lets the rest of the received buffer be freed, and does not change with it.
+    return new Uint8Array(bytes);
   }
 }

@@ -31,23 +31,19 @@ const answerMsMax = 30_000;
 /** So many local documents share an fsync. */
 const localsAtOnce = 256;
 
-export interface GatheringContext extends LiveReaderContext {
-  readonly clock: Clock;
-}
-
 export interface Base {
   readonly replica: Database;
   readonly identity: string;
 }
 
 export class BaseGathering implements Gathering {
-  readonly #context: GatheringContext;
+  readonly #context: LiveReaderContext;
   readonly #base: Base;
   /** By incarnation. */
   readonly #feeds = new Map<string, GatheredFeed>();
   #namedLast: readonly FeedSource[] = [];
 
-  constructor(context: GatheringContext, base: Base) {
+  constructor(context: LiveReaderContext, base: Base) {
     this.#context = context;
     this.#base = base;
   }
@@ -97,13 +93,12 @@ class GatheredFeed {
   readonly #base: Base;
   readonly #stopping = new AbortController();
   readonly #source: RemoteSource;
-  readonly #localsReader: LiveReader;
   readonly #revisions: Follower;
   readonly #locals: Follower;
   #hasAllLocals = false;
 
   constructor(
-    context: GatheringContext,
+    context: LiveReaderContext,
     base: Base,
     { incarnation, node }: FeedSource,
     reach: Reach | undefined,
@@ -128,8 +123,7 @@ class GatheredFeed {
       },
     );
     const reasonOf = (error: unknown) => (this.#stopping.signal.aborted ? 'stopped' : reader.reasonOf(error));
-    this.#localsReader = reader;
-    this.#locals = new Follower({ clock, step: () => reader.step(), reasonOf });
+    this.#locals = reader.follow();
     this.#revisions = new Follower({ clock, step: () => this.#step(), reasonOf });
   }
 
@@ -148,7 +142,6 @@ class GatheredFeed {
 
   async stop(): Promise<void> {
     this.#stopping.abort();
-    this.#localsReader.stop();
     await Promise.all([this.#locals.stop(), this.#revisions.stop()]);
   }
 
