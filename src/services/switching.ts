@@ -45,20 +45,6 @@ export interface SwitchSurvey {
   }[];
 }
 
-/** The part of a switch that moves data. It follows `switching` in the records of the databases, and ends its work with that. */
-export interface SwitchCopying {
-  /** Tells which node answers for the base, and one node for each other feed. Gathering or copying then begins, or goes on. */
-  steer(
-    database: string,
-    nodes: { readonly baseNode: string; readonly sources: readonly FeedSource[] },
-  ): void;
-  standing(database: string): CopyingStanding;
-  /** At the base: resolves when it has everything that these feeds have up to these places. */
-  gather(database: string, ends: readonly (FeedSource & Position)[]): Promise<void>;
-  /** Resolves when the copy is at this position, and would outlive a crash. */
-  reach(database: string, at: Position): Promise<void>;
-}
-
 /** A feed, and a node that has it. */
 export interface FeedSource {
   readonly node: string;
@@ -70,18 +56,9 @@ export interface Gathering {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
   follow(sources: readonly FeedSource[]): void;
   /** How far the base is behind the feeds that were named last, and why it does not get on. */
-  standing(): Pick<CopyingStanding, 'changesToGather' | 'hindrance'>;
+  standing(): { readonly changesToGather: number; readonly hindrance: string | undefined };
   /** Gathers up to these ends, and no other feed any more. False: a node has failed, or its feed does not have that end. */
   through(ends: readonly (FeedSource & Position)[]): Promise<boolean>;
   /** Work that has begun ends at its next step. */
   stop(): void;
-}
-
-export interface CopyingStanding {
-  /** Present once a copy has begun. Its place is 0 until it is whole. `counters` is that of `countersText`. */
-  readonly copy?: { readonly place: number; readonly counters: string } | undefined;
-  readonly bytesCopied?: number | undefined;
-  readonly changesToGather?: number | undefined;
-  /** Continues a sentence that begins with the name of the node. */
-  readonly hindrance?: string | undefined;
 }

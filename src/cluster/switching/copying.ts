@@ -4,6 +4,7 @@
  *     n2, n3 ── revisions, local documents ──► n1, the base ── records ──► the copies on n2 and n3
  *
  * The work belongs to one `prepare`, and ends when the record of the database names another one or none.
+ * participant.ts calls it for the leader's requests.
  */
 
 import { isLogged } from '../../config/strategies.ts';
@@ -19,7 +20,8 @@ import type { Position } from '../../replication/position.ts';
 import { isHolder } from '../../replication/switch-state.ts';
 import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
 import { pause } from '../../runtime/pause.ts';
-import type { CopyingStanding, FeedSource, Gathering, SwitchCopying } from '../../services/switching.ts';
+import type { FeedSource, Gathering } from '../../services/switching.ts';
+import type { FeedEnd, Standing } from './core/standing.ts';
 
 /** The node that gives the copy may be a follower in the base's region, and apply the last entries a moment later. */
 const behindMs = 5;
@@ -33,6 +35,17 @@ export interface CopyingContext extends LiveCopyContext {
   /** Brings those indexes of a copy up to date that this node has built for its own replica. */
   readonly indexCopy: (copy: Database, replica: Database) => Promise<void>;
   readonly log: { readonly warn: (details: object, message: string) => void };
+}
+
+/** The node that answers for the base, and one node for each other feed. */
+export interface Roles {
+  readonly baseNode: string;
+  readonly sources: readonly FeedSource[];
+}
+
+interface CopyingStanding extends Pick<Standing, 'bytesCopied' | 'changesToGather' | 'hindrance'> {
+  /** Present once a copy has begun. Its place is 0 until it is whole. `counters` is that of `countersText`. */
+  readonly copy?: { readonly place: number; readonly counters: string } | undefined;
 }
 
 interface BaseWork {
@@ -52,7 +65,7 @@ interface CopyWork {
   indexed?: { readonly number: number; rounds: number };
 }
 
-export class NodeSwitchCopying implements SwitchCopying {
+export class NodeSwitchCopying {
   readonly #context: CopyingContext;
   readonly #bases = new Map<string, BaseWork>();
   readonly #copies = new Map<string, CopyWork>();
@@ -83,7 +96,8 @@ export class NodeSwitchCopying implements SwitchCopying {
     await this.#cleaning;
   }
 
-  steer(name: string, { baseNode, sources }: Parameters<SwitchCopying['steer']>[1]): void {
+  /** Lets gathering or copying begin, or go on. */
+  steer(name: string, { baseNode, sources }: Roles): void {
     const { databases, self } = this.#context;
     const switching = this.#switchOf(name);
     // The replicas of a single-leader database are equal already. During a try nothing new may begin.
@@ -109,7 +123,8 @@ export class NodeSwitchCopying implements SwitchCopying {
     };
   }
 
-  async gather(name: string, ends: readonly (FeedSource & Position)[]): Promise<void> {
+  /** At the base: resolves when it has everything that these feeds have up to these places. */
+  async gather(name: string, ends: readonly FeedEnd[]): Promise<void> {
     const replication = this.#context.databases.replication(name);
     if (isLogged(replication)) return;
     const work = this.#bases.get(name);
@@ -119,6 +134,7 @@ export class NodeSwitchCopying implements SwitchCopying {
     if (replication.region !== undefined) await work.replica.ensureFullCommit();
   }
 
+  /** Resolves when the copy is at this position, and would outlive a crash. */
   async reach(name: string, at: Position): Promise<void> {
     const { clock, databases, self } = this.#context;
     const switching = this.#switchOf(name);

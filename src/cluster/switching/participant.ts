@@ -16,11 +16,11 @@ import { chapterAt } from '../../replication/chapters.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { within } from '../../runtime/within.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
-import type { SwitchCopying } from '../../services/switching.ts';
 import type { Wholeness } from '../../services/wholeness.ts';
 import { DatabaseKeys } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import type { Cluster } from '../cluster.ts';
+import type { NodeSwitchCopying, Roles } from './copying.ts';
 import type { Standing, SwitchQuestion } from './core/standing.ts';
 import { Landmarks, readPage } from './landmarks.ts';
 import {
@@ -40,7 +40,7 @@ export interface ParticipantContext {
   readonly region: { readonly log: CommandLog };
   readonly leaderless: Pick<LeaderlessServices, 'place'>;
   readonly wholeness: Pick<Wholeness, 'holdsUp'>;
-  readonly copying: SwitchCopying;
+  readonly copying: NodeSwitchCopying;
   readonly inbox: Pick<Inbox, 'answer'>;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
@@ -48,8 +48,6 @@ export interface ParticipantContext {
   readonly freeBytes: () => Promise<number | undefined>;
   readonly onDefect: (error: unknown) => void;
 }
-
-export type Roles = Parameters<SwitchCopying['steer']>[1];
 
 export class Participant {
   readonly #context: ParticipantContext;

@@ -10,6 +10,7 @@ import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Random } from '../../runtime/ports.ts';
 import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
+import type { Roles } from './copying.ts';
 import {
   leadSwitch,
   pauseMsMax,
@@ -29,7 +30,7 @@ import {
   type Standings,
   type SwitchQuestion,
 } from './core/standing.ts';
-import { Participant, type ParticipantContext, type Roles } from './participant.ts';
+import { Participant, type ParticipantContext } from './participant.ts';
 import type { ToldStanding } from './switch-messages.ts';
 
 type Target = Switching['to'];
