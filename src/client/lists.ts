@@ -39,42 +39,53 @@ export function rowsOf<Row>(
   });
 }
 
-export async function* allDocuments<Body>(
-  { calls, database }: Target,
-  options: ListOptions,
-): AsyncIterable<Doc<Body>> {
+export async function* allDocuments<Body>(target: Target, options: ListOptions): AsyncIterable<Doc<Body>> {
   callTakes(options, `${listOptions} ${couchListOptions}`);
-  const {
-    deadlineMs,
-    designs = !calls.options.strict,
-    endKey,
-    inclusiveEnd,
-    signal,
-    startKey,
-    ...rest
-  } = options;
+  const { designs = !target.calls.options.strict, ...range } = options;
+  const { limit, skip, ...unlimited } = range;
+  // The node counts design documents too. So the client skips and limits a list without them by itself.
+  const requested = designs ? range : unlimited;
+  const skippedMax = designs ? 0 : (skip ?? 0);
+  const givenMax = limit ?? Infinity;
+  let skipped = 0;
+  let given = 0;
+  for await (const { doc, id } of listedRows<Body>(target, requested)) {
+    // After a break the node counts its limit anew, and may send too many rows.
+    if (given >= givenMax) return;
+    if (!designs && isDesign(id)) continue;
+    if (skipped < skippedMax) {
+      skipped += 1;
+      continue;
+    }
+    yield doc;
+    given += 1;
+    // A list that the node limits is read to its end, which keeps the connection open.
+    if (given >= givenMax && !designs) return;
+  }
+}
+
+/** The rows of `_all_docs`, each once, however often the answer breaks. */
+async function* listedRows<Body>(
+  { calls, database }: Target,
+  { deadlineMs, endKey, inclusiveEnd, signal, startKey, ...rest }: ListOptions,
+) {
   const query = {
     startkey: JSON.stringify(startKey),
     endkey: JSON.stringify(endKey),
     inclusive_end: inclusiveEnd,
     ...rest,
     include_docs: true,
-    // The node would count design documents too.
-    ...(!designs && { skip: undefined, limit: undefined }),
   };
-  let toSkip = designs ? 0 : (rest.skip ?? 0);
-  let left = rest.limit ?? Infinity;
-  let last: string | undefined;
+  let lastId: string | undefined;
   const asking = { database, path: '/_all_docs', query, deadlineMs, signal };
-  const rows = rowsOf<{ id?: string; doc: Doc<Body> }>(calls, asking, ({ id }) => id !== last);
+  const rows = rowsOf<{ id?: string; doc: Doc<Body> }>(calls, asking, ({ id }) => id !== lastId);
   for await (const [{ doc, id }] of rows) {
     if (id === undefined) continue;
-    last = id;
-    // `skip=1` would miss a row if the last one was deleted meanwhile. The limit has room for that row's second coming.
-    Object.assign(query, { startkey: JSON.stringify(id), skip: undefined });
-    if ((!designs && isDesign(id)) || toSkip-- > 0) continue;
-    if (left-- > 0) yield doc;
-    if (left <= 0 && (!designs || left < 0)) return;
+    lastId = id;
+    // The next attempt begins with this row again. `skip=1` would miss a row if this one was deleted meanwhile.
+    query.startkey = JSON.stringify(id);
+    delete query.skip;
+    yield { doc, id };
   }
 }
 
