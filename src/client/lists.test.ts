@@ -19,14 +19,14 @@ async function list(options: ListOptions, { breaksAfter, damaged }: Faults, foun
       .filter((id) => id >= JSON.parse(query.get('startkey') ?? '""'))
       .slice(Number(query.get('skip')))
       .slice(0, Number(query.get('limit') ?? Infinity))
-      .map((id) => JSON.stringify(id === damaged ? { id, error: 'damaged' } : { id, doc: { _id: id } }));
+      .map((id) => JSON.stringify(id === damaged ? { id, error: 'damaged_data' } : { id, doc: { _id: id } }));
     requests += 1;
     const isBroken = requests === 1 && breaksAfter !== undefined;
     const lines = isBroken ? rows.slice(0, breaksAfter).join(',\n') : `${rows.join(',\n')}\n]}`;
     return new Response(`{"rows":[\n${lines}\n`);
   };
   const notes = connect('http://127.0.0.1', { fetch }).database('notes');
-  for await (const document of notes.all(options)) found.push(document?._id);
+  for await (const document of notes.all(options)) found.push(document._id);
   return found;
 }
 
@@ -41,4 +41,16 @@ it('skips and limits a list alike, wherever its answer breaks', async () => {
           checks.push(expect(found).resolves.toEqual(listed.slice(skip).slice(0, limit)));
         }
   await Promise.all(checks);
+});
+
+it('fails at a damaged document and names it, so that a program can go on behind it', async () => {
+  const found: string[] = [];
+  await expect(list({}, { damaged: 'c' }, found)).rejects.toMatchObject({
+    status: 500,
+    error: 'damaged_data',
+    reason: expect.stringContaining('"c"'),
+  });
+  expect(found).toEqual(['A', 'B', '_design/x']);
+  for (const designs of [true, false])
+    expect(await list({ startKey: 'c', skip: 1, designs }, { damaged: 'c' })).toEqual(['d', 'e']);
 });

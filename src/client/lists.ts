@@ -1,6 +1,7 @@
 /** Answers with many documents. A list that breaks goes on behind its last row, and never ends early without an error. */
 
 import type { Asking, Calls } from './calls.ts';
+import { RequestError } from './client-errors.ts';
 import { linesOf } from './failover.ts';
 import { callTakes, listOptions, takeOnly } from './options.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './shapes.ts';
@@ -49,7 +50,7 @@ export async function* allDocuments<Body>(target: Target, options: ListOptions):
   const givenMax = limit ?? Infinity;
   let skipped = 0;
   let given = 0;
-  for await (const { doc, id } of listedRows<Body>(target, requested)) {
+  for await (const { doc, error, id } of listedRows<Body>(target, requested)) {
     // After a break the node counts its limit anew, and may send too many rows.
     if (given >= givenMax) return;
     if (!designs && isDesign(id)) continue;
@@ -57,6 +58,7 @@ export async function* allDocuments<Body>(target: Target, options: ListOptions):
       skipped += 1;
       continue;
     }
+    if (error) throw new RequestError(500, error, `The node cannot read "${id}".`, 'did_not_happen');
     yield doc;
     given += 1;
     // A list that the node limits is read to its end, which keeps the connection open.
@@ -64,7 +66,7 @@ export async function* allDocuments<Body>(target: Target, options: ListOptions):
   }
 }
 
-/** The rows of `_all_docs`, each once, however often the answer breaks. */
+/** The rows of `_all_docs`, each once, however often the answer breaks. A damaged document has `error` in place of `doc`. */
 async function* listedRows<Body>(
   { calls, database }: Target,
   { deadlineMs, endKey, inclusiveEnd, signal, startKey, ...rest }: ListOptions,
@@ -78,14 +80,18 @@ async function* listedRows<Body>(
   };
   let lastId: string | undefined;
   const asking = { database, path: '/_all_docs', query, deadlineMs, signal };
-  const rows = rowsOf<{ id?: string; doc: Doc<Body> }>(calls, asking, ({ id }) => id !== lastId);
-  for await (const [{ doc, id }] of rows) {
+  const rows = rowsOf<{ id?: string; doc: Doc<Body>; error?: string }>(
+    calls,
+    asking,
+    ({ id }) => id !== lastId,
+  );
+  for await (const [{ doc, error, id }] of rows) {
     if (id === undefined) continue;
     lastId = id;
     // The next attempt begins with this row again. `skip=1` would miss a row if this one was deleted meanwhile.
     query.startkey = JSON.stringify(id);
     delete query.skip;
-    yield { doc, id };
+    yield { doc, error, id };
   }
 }
 
