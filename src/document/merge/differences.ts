@@ -29,16 +29,16 @@ export function* differences(
   const names = new Set(versions.flatMap(Object.keys));
   for (const name of [...names].toSorted()) {
     const values = versions.map((version) => fieldOf(version, name));
-    if (new Set(values.map(textOf)).size === 1) continue;
     const base = fieldOf(before, name);
-    const below = [...path, name];
-    const objects = values.flatMap((field) =>
-      field.kind === 'value' && isJsonObject(field.value) ? [field.value] : [],
-    );
-    if (objects.length < values.length) yield { path: below, before: base, values };
-    else
-      yield* differences(base.kind === 'value' && isJsonObject(base.value) ? base.value : {}, objects, below);
+    const objects = values.map(objectIn);
+    // Objects are not compared as texts first, because that would read a value again for each object around it.
+    if (objects.every(isJsonObject)) yield* differences(objectIn(base) ?? {}, objects, [...path, name]);
+    else if (new Set(values.map(textOf)).size > 1) yield { path: [...path, name], before: base, values };
   }
+}
+
+function objectIn(field: FieldValue): JsonObject | undefined {
+  return field.kind === 'value' && isJsonObject(field.value) ? field.value : undefined;
 }
 
 function fieldOf(object: JsonObject, name: string): FieldValue {
