@@ -21,6 +21,8 @@ import {
 } from './marks.ts';
 
 const runsMax = 20_000;
+/** Each write hashes the path of its field. So the hash of a longer path of an object stands for that path. */
+const pathLengthMax = 256;
 
 /**
  * The latest write of each run that one process has begun. A run goes on only from that write, so it never forks. This is kept in
@@ -88,9 +90,10 @@ export function marksOfEdit(
 }
 
 function writtenMembers(before: readonly Member[], value: unknown, path: string, writing: Writing) {
+  const prefix = path.length > pathLengthMax ? hashOf(path, writing.digest) : path;
   return Array.from(namesIn([...before, { value, marks: noMarks }]), (name) => {
     const versions = before.map((member) => memberOf(member, name));
-    return [name, written(versions, valueIn(value, name), path + JSON.stringify(name), writing)] as const;
+    return [name, written(versions, valueIn(value, name), prefix + JSON.stringify(name), writing)] as const;
   });
 }
 
