@@ -22,7 +22,7 @@ import { decodeGraph } from '../../document/graph/graph-codec.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { emptyGraph, nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { isDerivedTombstone, mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
-import { canonicalJson } from '../../document/json/canonical-json.ts';
+import { canonicalStoredJson } from '../../document/json/canonical-json.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { type EditSteps, editSteps } from '../../document/text/edit-steps.ts';
@@ -57,8 +57,6 @@ import { assert } from '../../errors/errors.ts';
 import { digest128 as digest } from '../../runtime/digest.ts';
 import type { Needs } from '../conflicts/merge-sides.ts';
 import type { BodyRecord } from '../storage/records.ts';
-
-const depthMax = Number.MAX_SAFE_INTEGER;
 
 export interface PageAndDocument {
   /** All edits of the page. */
@@ -309,9 +307,9 @@ export function pageBody({
 }) {
   const bodies = sides.map(({ body }) => parsed(body));
   const besideText = ({ attachments }: BodyRecord, at: number) =>
-    canonicalJson([withoutText(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])], depthMax);
+    canonicalStoredJson([withoutText(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);
   return {
-    body: new TextEncoder().encode(canonicalJson({ ...bodies[0], ...text }, depthMax)),
+    body: new TextEncoder().encode(canonicalStoredJson({ ...bodies[0], ...text })),
     areMergeable: sides.length > 1 && new Set(sides.map(besideText)).size === 1,
   };
 }

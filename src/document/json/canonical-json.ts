@@ -21,6 +21,11 @@ export function canonicalJson(value: unknown, depthMax: number): string {
   return isInOrder(value, depthMax) ? JSON.stringify(value) : written(value);
 }
 
+/** Like {@link canonicalJson}, for values from stored bodies. Their depth was checked when they arrived. */
+export function canonicalStoredJson(value: unknown): string {
+  return canonicalJson(value, Number.MAX_SAFE_INTEGER);
+}
+
 /**
  * Like {@link canonicalJson}, for an object with only the given members. `names` are names of its own members, in its
  * order.

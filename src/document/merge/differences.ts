@@ -1,6 +1,6 @@
 /** Finds the differences between several versions of a document, field by field. */
 
-import { canonicalJson } from '../json/canonical-json.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 
 /** The value of a field in one version; `missing` when the version lacks the field. */
@@ -13,8 +13,6 @@ export interface Difference {
   readonly values: readonly FieldValue[];
 }
 
-/** There is no need for a limit, because parsed bodies were within it when they arrived. */
-const depthMax = Number.MAX_SAFE_INTEGER;
 const missing: FieldValue = { kind: 'missing' };
 
 /**
@@ -46,5 +44,5 @@ function fieldOf(object: JsonObject, name: string): FieldValue {
 }
 
 function textOf(field: FieldValue): string | undefined {
-  return field.kind === 'missing' ? undefined : canonicalJson(field.value, depthMax);
+  return field.kind === 'missing' ? undefined : canonicalStoredJson(field.value);
 }

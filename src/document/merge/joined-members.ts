@@ -8,7 +8,7 @@
  * Objects are joined member by member. Every other value, including an array, counts as one value.
  */
 
-import { canonicalJson } from '../json/canonical-json.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import {
   coverOf,
@@ -40,8 +40,7 @@ type Choice = (holder: Holder, shown: Set<unknown>) => Joined;
 
 export function keyOf(value: unknown): string {
   if (value === undefined) return '';
-  // Bodies were within the limit of depth when they arrived.
-  return isJsonObject(value) ? '{' : canonicalJson(value, Number.MAX_SAFE_INTEGER);
+  return isJsonObject(value) ? '{' : canonicalStoredJson(value);
 }
 
 /**

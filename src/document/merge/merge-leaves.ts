@@ -18,7 +18,7 @@
 import { type Digest, generationMax, generationOf } from '../graph/revision.ts';
 import { derivedTombstone } from '../graph/tree-projection.ts';
 import { compareLeaves } from '../graph/winner.ts';
-import { canonicalJson } from '../json/canonical-json.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { compareStamps } from '../stamp.ts';
 import { flagging, followsTextMerge } from '../text/first-merges.ts';
@@ -111,7 +111,13 @@ function markedSides(
   const plain = live.map((leaf) => {
     const own = asOrigin(history, leaf.revision)!;
     const value = compared(own.value);
-    return { ...own, leaf, value, text: jsonOf(value), stored: storedMarks(history, leaf.revision) };
+    return {
+      ...own,
+      leaf,
+      value,
+      text: canonicalStoredJson(value),
+      stored: storedMarks(history, leaf.revision),
+    };
   });
   let marks = plain.map(({ stored }) => stored);
   const areComparable = () => marks.every((each) => each && each.origin === marks[0]?.origin);
@@ -157,7 +163,7 @@ function goalsOf(
   dropped: readonly Marks[],
   takesFirstText: (at: number) => boolean,
 ): readonly Goal[] {
-  const ownTexts = sides.map((_, at) => jsonOf(texts[at] ?? {}));
+  const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
   const joined = joinDocuments(sides, ownTexts, { dropped, sidesMax: updatedSidesMax });
   // Of equal contents the one that was attached last counts, because somebody may have corrected its type.
   const all = sides
@@ -182,7 +188,7 @@ function goalsOf(
     const attachments = Object.entries(_attachments as Record<string, string>)
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, blob]) => stubs.get(blob + name)!);
-    const body = new TextEncoder().encode(jsonOf({ ...members, ...texts[result.places[0]!] }));
+    const body = new TextEncoder().encode(canonicalStoredJson({ ...members, ...texts[result.places[0]!] }));
     const marks = areMarksWhole ? writeMarks({ ...result.marks, origin: side.marks.origin }) : undefined;
     const stamp = joined.length > 1 ? leaf.stamp : latestStamp(sides);
     const next = { deleted: false, body, attachments, marks, stamp };
@@ -240,7 +246,7 @@ function stepsTo(
   const own = isFlagged ? flagging(history.digest) : history.digest;
   const digest: Digest =
     isLoser && borrowed ? (...bytes) => losingPrefix + own(...bytes).slice(losingPrefix.length) : own;
-  const step = revisionOf([leaf], next, { digest }, borrowed && jsonOf(borrowed))!;
+  const step = revisionOf([leaf], next, { digest }, borrowed && canonicalStoredJson(borrowed))!;
   return spent.length > 0 ? [step, revisionOf([step, ...spent], next, history)!] : [step];
 }
 
@@ -273,11 +279,8 @@ function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {
 function saysTheSame(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
   const isEqual = a.body.length === b.body.length && a.body.every((byte, at) => byte === b.body[at]);
   const filesOf = ({ attachments }: typeof b) =>
-    String(attachments.map(({ blob, contentType, name }) => jsonOf([name, blob, contentType])).sort());
+    String(
+      attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort(),
+    );
   return isEqual && filesOf(a) === filesOf(b);
-}
-
-/** A merge nests no deeper than its leaves, which were within the limit when they arrived. */
-function jsonOf(value: unknown): string {
-  return canonicalJson(value, Number.MAX_SAFE_INTEGER);
 }

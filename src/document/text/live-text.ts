@@ -31,7 +31,7 @@ import {
 } from 'yjs';
 import { assert } from '../../errors/errors.ts';
 import type { Digest, Revision } from '../graph/revision.ts';
-import { canonicalJson } from '../json/canonical-json.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { readJsonText } from '../json/json-text.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { type Difference, differences, letter } from './text-differences.ts';
@@ -53,7 +53,6 @@ const encoder = new TextEncoder();
 const stateName = encoder.encode(`${stateMember}":"`);
 const textName = encoder.encode(`${textMember}":"`);
 const firstOfLetters = new RegExp(`^${letter}(?=${letter})`, 'u');
-const depthMax = Number.MAX_SAFE_INTEGER;
 
 export interface TextRevision {
   readonly revision: Revision;
@@ -134,7 +133,7 @@ export function withState(
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0) noteBeginning(changeText(doc, plainTextOf(body), digest), digest);
   else changeText(doc, plainTextOf(body), digest, writer, 'writer');
-  return encoder.encode(canonicalJson({ ...body, [stateMember]: storedText(doc).yjs }, depthMax));
+  return encoder.encode(canonicalStoredJson({ ...body, [stateMember]: storedText(doc).yjs }));
 }
 
 /** False when {@link withState} certainly leaves the edit as it is. */

@@ -15,7 +15,6 @@
 
 import { type Doc, snapshot } from 'yjs';
 import type { Digest, Revision } from '../graph/revision.ts';
-import { canonicalJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { mendJoin } from './joined-text.ts';
 import { wasEditedLive } from './live-history.ts';
@@ -43,7 +42,6 @@ import { editsOfAll, sharedBy } from './text-states.ts';
 import { mayBeMisjoined } from './unnamed-guesses.ts';
 import { addsUp, mergeWords, shareLine } from './word-merge.ts';
 
-const depthMax = Number.MAX_SAFE_INTEGER;
 const roundsName = 'tercet:rounds';
 /** Leaders in a ring need about one round each. */
 const roundsMax = 16;
@@ -240,13 +238,11 @@ export function hasTextOrNone(body: JsonObject): boolean {
   return typeof (body[textMember] ?? '') === 'string';
 }
 
-/** Whether two bodies have the same members, and texts with the same edits. */
+/** Whether two bodies have the same text with the same edits. */
 export function areEqualTexts(a: JsonObject, b: JsonObject): boolean {
   if (a[textMember] !== b[textMember]) return false;
   const [one, other] = [openState(a), openState(b)];
-  if (one === undefined || other === undefined || !hasAllOf(one, other) || !hasAllOf(other, one))
-    return false;
-  return canonicalJson(withoutText(a), depthMax) === canonicalJson(withoutText(b), depthMax);
+  return one !== undefined && other !== undefined && hasAllOf(one, other) && hasAllOf(other, one);
 }
 
 export function withoutText(body: JsonObject): JsonObject {
