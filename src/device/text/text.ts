@@ -33,10 +33,10 @@ import {
   plainTextOf,
   sharedText,
   storedText,
-  textMember,
 } from '../../document/text/live-text.ts';
 import { hasTextOrNone, mergedText } from '../../document/text/merged-text.ts';
 import { type Clash, clashesOf } from '../../document/text/text-clashes.ts';
+import { textMember } from '../../document/text/text-pieces.ts';
 import { noteGuess, sourcesOf } from '../../document/text/text-sources.ts';
 import { editsOfAll } from '../../document/text/text-states.ts';
 import { Restoring, Signing } from './signing.ts';
@@ -146,8 +146,8 @@ export class SharedText {
 
   /** Changes only the words that differ, so the cursors and edits of others keep their places. */
   replace(text: string): void {
-    const changes = changesOf(this.shared, text.replace(/\r\n/g, '\n'));
-    this.doc.transact(() => applyChanges(this.shared, changes));
+    const changes = changesOf(this.doc, text.replace(/\r\n/g, '\n'));
+    this.doc.transact(() => applyChanges(this.doc, changes));
   }
 
   /** Stops following the draft, which stays open. */

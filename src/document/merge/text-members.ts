@@ -17,10 +17,7 @@ export function planTexts(
   bodies: readonly JsonObject[],
   { contentOf, digest, graph, isMadeUp }: History,
 ): () => readonly JsonObject[] {
-  const own = bodies.map((body) => {
-    const others = rule.withoutText(body);
-    return Object.fromEntries(Object.entries(body).filter(([name]) => !Object.hasOwn(others, name)));
-  });
+  const own = bodies.map(rule.onlyText);
   const revisions = leaves.map(({ revision }) => revision);
   const ancestry = rule.ancestryOf(graph, revisions, (revision) => {
     const content = leaves.find((leaf) => leaf.revision === revision) ?? contentOf(revision);

@@ -11,7 +11,7 @@
 
 import { type Doc, snapshot } from 'yjs';
 import type { Digest } from '../graph/revision.ts';
-import { addEdits, copyOf, hasAllOf, rewriteText, sharedText, textMember } from './live-text.ts';
+import { addEdits, applyChanges, copyOf, hasAllOf, rewriteText, sharedText } from './live-text.ts';
 import { aroundPictures, isKnownIn, piecesOf, removePlaces } from './text-pieces.ts';
 
 const returnsOfLineEnds = /(?<!\r)\r+(?=\n)/g;
@@ -30,25 +30,17 @@ export function followed(former: Doc, { states, text }: StoredNow, digest: Diges
   addEdits(both, copyOf(text));
   if (forEditors(both) === wanted) return both;
   if (states().every((state) => hasAllOf(former, state))) return rewriteText(former, wanted, digest);
-  const [shared, stored] = [both.getText(textMember), snapshot(text)];
-  const surplus = piecesOf(shared, [stored]).filter((piece) => piece.isShown && !isKnownIn(stored, piece));
-  removePlaces(shared, surplus);
+  const stored = snapshot(text);
+  const surplus = piecesOf(both, [stored]).filter((piece) => piece.isShown && !isKnownIn(stored, piece));
+  removePlaces(both, surplus);
   return rewriteText(both, wanted, digest);
 }
 
 /** Editors count a line end as one place, and Yjs counts `\r\n` as two. Nodes that delete the same characters make the same edit. */
 export function shortenLineEnds(doc: Doc): void {
-  const returns = [...sharedText(doc).matchAll(returnsOfLineEnds)];
-  if (returns.length === 0) return;
-  const shared = doc.getText(textMember);
-  const placed = aroundPictures(
-    shared,
-    returns.map(({ 0: remove, index }) => ({ index, insert: '', remove })),
-  );
-  removePlaces(
-    shared,
-    placed.map(({ index, remove }) => ({ place: index, length: remove.length })),
-  );
+  const found = sharedText(doc).matchAll(returnsOfLineEnds);
+  const returns = Array.from(found, ({ 0: remove, index }) => ({ index, insert: '', remove }));
+  if (returns.length > 0) applyChanges(doc, aroundPictures(doc, returns));
 }
 
 function forEditors(doc: Doc): string {

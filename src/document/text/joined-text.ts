@@ -15,7 +15,7 @@ import { writeVarUint } from 'lib0/encoding';
 import { applyUpdate, ContentString, createID, type Doc, Item, type Snapshot, UpdateEncoderV1 } from 'yjs';
 import type { Digest } from '../graph/revision.ts';
 import { isWritten, keepsLines, lineEnd } from './joined-lines.ts';
-import { includes, textMember, textWith } from './live-text.ts';
+import { includes, textWith } from './live-text.ts';
 import { signaturesOf } from './signatures.ts';
 import { noteClashes } from './text-clashes.ts';
 import { letter } from './text-differences.ts';
@@ -34,16 +34,13 @@ const partOfWord = new RegExp(`^${letter}{1,100}$`, 'u');
  */
 export function mendJoin(doc: Doc, sides: Sides, digest: Digest): boolean {
   if (includes(...sides) || includes(sides[1], sides[0])) return true;
-  const text = doc.getText(textMember);
-  const stretches = stretchesOf(piecesOf(text, sides), sides);
-  removePlaces(
-    text,
-    stretches.flatMap((stretch) => repeatsIn(stretch, sides, doc)),
-  );
-  for (const seam of seamsOf(piecesOf(text, sides), sides)) separate(doc, seam, digest);
+  const stretches = stretchesOf(piecesOf(doc, sides), sides);
+  const repeats = stretches.flatMap((stretch) => repeatsIn(stretch, sides, doc));
+  removePlaces(doc, repeats);
+  for (const seam of seamsOf(piecesOf(doc, sides), sides)) separate(doc, seam, digest);
   const textOf = (state: Snapshot) => textWith(doc, state);
   noteClashes(doc, textOf(sharedBy(...sides)), sides.map(textOf), digest);
-  return keepsLines(piecesOf(text, sides), sides);
+  return keepsLines(piecesOf(doc, sides), sides);
 }
 
 /** Pieces between two characters that no side has changed. A stretch does not end within a word that goes on in further pieces. */

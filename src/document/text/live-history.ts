@@ -20,8 +20,9 @@ import {
   snapshot,
 } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
-import { textMember, textWith } from './live-text.ts';
+import { textWith } from './live-text.ts';
 import { deletersIn, historyName, signaturesOf } from './signatures.ts';
+import { textMember } from './text-pieces.ts';
 import { deletionsBeyond, editsOfAll } from './text-states.ts';
 
 /** The last time that a `Date` can hold. */

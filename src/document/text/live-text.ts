@@ -27,7 +27,6 @@ import {
   parseUpdateMeta,
   type Snapshot,
   snapshot,
-  type Text,
 } from 'yjs';
 import { assert } from '../../errors/errors.ts';
 import type { Digest, Revision } from '../graph/revision.ts';
@@ -35,23 +34,22 @@ import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { readJsonText } from '../json/json-text.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { type Difference, differences, letter } from './text-differences.ts';
-import { aroundPictures, type Insertion, insertAtPlaces, type Places, removePlaces } from './text-pieces.ts';
+import {
+  aroundPictures,
+  type Insertion,
+  insertAtPlaces,
+  type Places,
+  removePlaces,
+  textMember,
+} from './text-pieces.ts';
 import { noteBeginning, noteGuess } from './text-sources.ts';
 import { type AuthorKind, writeAs } from './text-states.ts';
-
-/** The member of the body with the plain text, and the name of the shared text in Yjs. */
-export const textMember = 'text';
-/**
- * The member of the body with the state of Yjs in Base64. It is in the first encoding: in the shorter second one, a few bytes can stand
- * for billions of edits.
- */
-export const stateMember = 'yjs';
 
 /** The number of revisions in a row without a state of their own that are followed back. */
 const revisionsMax = 100;
 const encoder = new TextEncoder();
-const stateName = encoder.encode(`${stateMember}":"`);
-const textName = encoder.encode(`${textMember}":"`);
+const stateName = encoder.encode('yjs":"');
+const textName = encoder.encode('text":"');
 const firstOfLetters = new RegExp(`^${letter}(?=${letter})`, 'u');
 
 export interface TextRevision {
@@ -59,17 +57,14 @@ export interface TextRevision {
   readonly body: JsonObject;
 }
 
-/** Finds the parent of a revision. Undefined when there is none, or when its body is no longer stored. */
-export type FindParent = (revision: Revision) => TextRevision | undefined;
-
 export interface TextSources {
-  readonly parentOf: FindParent;
+  /** Undefined when the revision has no parent, or when its body is no longer stored. */
+  readonly parentOf: (revision: Revision) => TextRevision | undefined;
   readonly digest: Digest;
 }
 
 /** The plain text of a body. A member that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
-export function plainTextOf(body: JsonObject): string {
-  const text = memberOf(body, textMember);
+export function plainTextOf({ text }: JsonObject): string {
   return typeof text === 'string' ? text.toWellFormed() : '';
 }
 
@@ -93,9 +88,12 @@ export function addEdits(doc: Doc, from: Doc): void {
   applyUpdate(doc, encodeStateAsUpdate(from));
 }
 
-/** The members that store a text, for a body. */
+/**
+ * The fields of a body that store a text. `yjs` has the state in Base64, in the first encoding of Yjs: in the shorter second one, a few
+ * bytes can stand for billions of edits.
+ */
 export function storedText(doc: Doc): { readonly text: string; readonly yjs: string } {
-  return { [textMember]: sharedText(doc), [stateMember]: toBase64(encodeStateAsUpdate(doc)) };
+  return { text: sharedText(doc), yjs: toBase64(encodeStateAsUpdate(doc)) };
 }
 
 export interface KeptTexts {
@@ -119,7 +117,7 @@ export function withState(
   const body = readJsonText(edited) as JsonObject;
   const parent = before === undefined ? {} : (readJsonText(before) as JsonObject);
   // A client takes the state away with `null`.
-  if (hasSameText(body, parent) || memberOf(body, stateMember) === null) return edited;
+  if (hasSameText(body, parent) || body.yjs === null) return edited;
   const former = openState(parent);
   if (former === undefined && !always) return edited;
   const own = openState(body);
@@ -133,7 +131,7 @@ export function withState(
   // Documents that begin with the same text have the same state, so that later edits of both fit together.
   if (doc.store.clients.size === 0) noteBeginning(changeText(doc, plainTextOf(body), digest), digest);
   else changeText(doc, plainTextOf(body), digest, writer, 'writer');
-  return encoder.encode(canonicalStoredJson({ ...body, [stateMember]: storedText(doc).yjs }));
+  return encoder.encode(canonicalStoredJson({ ...body, yjs: storedText(doc).yjs }));
 }
 
 /** False when {@link withState} certainly leaves the edit as it is. */
@@ -186,7 +184,7 @@ function sinceUnchanged(newest: TextRevision, { parentOf }: TextSources): TextRe
 }
 
 export function hasSameText(a: JsonObject, b: JsonObject): boolean {
-  return [textMember, stateMember].every((name) => memberOf(a, name) === memberOf(b, name));
+  return a.text === b.text && a.yjs === b.yjs;
 }
 
 interface OpenedBody {
@@ -198,7 +196,7 @@ interface OpenedBody {
 function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
   if (sharedText(own) !== plainTextOf(body)) return false;
   if (former === undefined) return true;
-  return memberOf(body, stateMember) !== memberOf(former.body, stateMember) && hasAllOf(own, former.doc);
+  return body.yjs !== former.body.yjs && hasAllOf(own, former.doc);
 }
 
 /** Whether the first text has every edit of the second one. */
@@ -211,12 +209,11 @@ export function includes(all: Snapshot, some: Snapshot): boolean {
   return equalDeleteSets(all.ds, mergeDeleteSets([all.ds, some.ds]));
 }
 
-export function openState(body: JsonObject): Doc | undefined {
-  const state = memberOf(body, stateMember);
-  if (typeof state !== 'string') return undefined;
+export function openState({ yjs }: JsonObject): Doc | undefined {
+  if (typeof yjs !== 'string') return undefined;
   const doc = emptyText();
   try {
-    const edits = fromBase64(state);
+    const edits = fromBase64(yjs);
     // Yjs makes room for as many edits as the bytes announce, before it looks whether they are there. This looks first.
     parseUpdateMeta(edits);
     applyUpdate(doc, edits);
@@ -227,18 +224,14 @@ export function openState(body: JsonObject): Doc | undefined {
   }
 }
 
-function memberOf(body: JsonObject, name: string): unknown {
-  return Object.hasOwn(body, name) ? body[name] : undefined;
-}
-
 /** Edits the shared text until it reads as wanted. The same change of the same text by the same writer is one edit on every node. */
 export function changeText(doc: Doc, wanted: string, digest: Digest, writer = '', kind?: AuthorKind): Doc {
   const present = sharedText(doc);
   if (present === wanted) return doc;
   const text = doc.getText(textMember);
-  const changes = changesOf(text, wanted);
+  const changes = changesOf(doc, wanted);
   const write = () => {
-    applyChanges(text, changes);
+    applyChanges(doc, changes);
     // The pictures go with the last word, as when the document is deleted.
     if (wanted === '') text.delete(0, text.length);
   };
@@ -247,13 +240,13 @@ export function changeText(doc: Doc, wanted: string, digest: Digest, writer = ''
   return doc;
 }
 
-export function changesOf(text: Text, wanted: string): readonly Difference[] {
-  const present = text.toString();
+export function changesOf(doc: Doc, wanted: string): readonly Difference[] {
+  const present = sharedText(doc);
   const plain = differences(present, wanted);
-  return text.length === present.length ? plain : aroundPictures(text, plain);
+  return doc.getText(textMember).length === present.length ? plain : aroundPictures(doc, plain);
 }
 
-export function applyChanges(text: Text, changes: readonly Difference[]): void {
+export function applyChanges(doc: Doc, changes: readonly Difference[]): void {
   const insertions: Insertion[] = [];
   const removals: Places[] = [];
   let added = 0;
@@ -261,15 +254,12 @@ export function applyChanges(text: Text, changes: readonly Difference[]): void {
     // A new word goes into the old one. So it stays between the words that others write before and behind the old one.
     const ahead = firstOfLetters.exec(remove)?.[0].length ?? remove.length;
     if (insert !== '') insertions.push({ place: index + ahead, insert });
-    removals.push({ place: index + added, length: ahead });
+    if (ahead > 0) removals.push({ place: index + added, length: ahead });
     added += insert.length;
-    removals.push({ place: index + added + ahead, length: remove.length - ahead });
+    if (remove.length > ahead) removals.push({ place: index + added + ahead, length: remove.length - ahead });
   }
-  insertAtPlaces(text, insertions);
-  removePlaces(
-    text,
-    removals.filter(({ length }) => length > 0),
-  );
+  insertAtPlaces(doc, insertions);
+  removePlaces(doc, removals);
 }
 
 /** Like {@link changeText}, for a state beside which another one with the same words exists. Each gets an edit of its own. */

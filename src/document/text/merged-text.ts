@@ -29,14 +29,12 @@ import {
   plainTextOf,
   rewriteText,
   sharedText,
-  stateMember,
   storedText,
-  textMember,
   textWith,
 } from './live-text.ts';
 import { noteClashes } from './text-clashes.ts';
 import { wordsOf } from './text-differences.ts';
-import { piecesOf } from './text-pieces.ts';
+import { piecesOf, textMember } from './text-pieces.ts';
 import { guessesOf, note, noteGuess, noteSources, sourcesOf } from './text-sources.ts';
 import { editsOfAll, sharedBy } from './text-states.ts';
 import { mayBeMisjoined } from './unnamed-guesses.ts';
@@ -71,11 +69,10 @@ export function mergedText(
   const [first, texts] = [sides[0], sides.map(plainTextOf)];
   const { areApart, text: before } = ancestry;
   const areDrafts =
-    areApart && before !== undefined && sides.every((side) => textMember in side && !(stateMember in side));
+    areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
   if (areDrafts && !texts.includes(before) && mergeWords(before, texts) !== undefined)
-    return { [textMember]: mergeWrites(before, texts, digest) };
-  if (first === undefined || sides.every((side) => hasSameText(side, first)))
-    return membersOf(first ?? {}, isOfText);
+    return { text: mergeWrites(before, texts, digest) };
+  if (first === undefined || sides.every((side) => hasSameText(side, first))) return onlyText(first ?? {});
   const doc = certainMerge(sides, ancestry, revisions, digest);
   return doc === undefined ? 'conflict' : storedText(doc);
 }
@@ -181,7 +178,7 @@ function joinOf(sides: readonly Side[], ancestry: Ancestry, digest: Digest): Joi
 /** Whether states without a common author may have been made of the same text. Together they would have that text twice. */
 function areCopies(sides: readonly Side[], ancestors: readonly Side[]): boolean {
   const [first, ...others] = sides.map(({ state }) => state) as [Doc, ...Doc[]];
-  const authors = piecesOf(first.getText(textMember)).map(({ id }) => id.client);
+  const authors = piecesOf(first).map(({ id }) => id.client);
   if (others.every(({ store }) => authors.some((author) => store.clients.has(author)))) return false;
   if (ancestors.some(({ text }) => text !== '')) return true;
   return !sides.every(({ state }) => wasEditedLive(state)) && shareLine(sides.map(({ text }) => text));
@@ -214,9 +211,9 @@ function hasDeletedBroughtWord({ ancestors, doc, sides }: Join): boolean {
 
 /** The longest one, which is the same on all nodes. */
 function bestStateOf(bodies: readonly JsonObject[]): Doc {
-  const states = bodies.map((body) => String(body[stateMember]));
+  const states = bodies.map((body) => String(body.yjs));
   const [best] = states.sort((a, b) => b.length - a.length || (a < b ? 1 : -1));
-  return openState({ [stateMember]: best! })!;
+  return openState({ yjs: best! })!;
 }
 
 /** The number of merges since somebody has edited the text. */
@@ -229,30 +226,26 @@ function roundsOf(doc: Doc): number {
 
 /** The numbers of characters that were ever written and that are shown. No edit leads back to an earlier pair. */
 function sizeOf(doc: Doc): string {
-  const text = doc.getText(textMember);
-  return `${piecesOf(text).reduce((sum, { length }) => sum + length, 0)} ${text.length}`;
+  const written = piecesOf(doc).reduce((sum, { length }) => sum + length, 0);
+  return `${written} ${doc.getText(textMember).length}`;
 }
 
 /** A member `text` that is a number or an object is merged like any other member. */
 export function hasTextOrNone(body: JsonObject): boolean {
-  return typeof (body[textMember] ?? '') === 'string';
+  return typeof (body.text ?? '') === 'string';
 }
 
 /** Whether two bodies have the same text with the same edits. */
 export function areEqualTexts(a: JsonObject, b: JsonObject): boolean {
-  if (a[textMember] !== b[textMember]) return false;
+  if (a.text !== b.text) return false;
   const [one, other] = [openState(a), openState(b)];
   return one !== undefined && other !== undefined && hasAllOf(one, other) && hasAllOf(other, one);
 }
 
-export function withoutText(body: JsonObject): JsonObject {
-  return membersOf(body, (name) => !isOfText(name));
+export function withoutText({ text, yjs, ...others }: JsonObject): JsonObject {
+  return others;
 }
 
-function isOfText(name: string): boolean {
-  return name === textMember || name === stateMember;
-}
-
-function membersOf(body: JsonObject, isChosen: (name: string) => boolean): JsonObject {
-  return Object.fromEntries(Object.entries(body).filter(([name]) => isChosen(name)));
+export function onlyText({ text, yjs }: JsonObject): JsonObject {
+  return { ...(text !== undefined && { text }), ...(yjs !== undefined && { yjs }) };
 }

@@ -8,7 +8,7 @@
 
 import { type Doc, type Snapshot, snapshot } from 'yjs';
 import type { Digest } from '../graph/revision.ts';
-import { rewriteText, textMember, textWith } from './live-text.ts';
+import { rewriteText, textWith } from './live-text.ts';
 import { mergeWrites } from './merged-text.ts';
 import { noteClashes } from './text-clashes.ts';
 import { isKnownIn, piecesOf, removePlaces } from './text-pieces.ts';
@@ -22,11 +22,8 @@ export function takeBackGuesses(doc: Doc, page: Snapshot, editor: Snapshot, dige
   const both = snapshot(doc);
   const textOf = (state: Snapshot) => textWith(doc, sharedBy(state, both));
   const [shown, texts] = [textOf(editsOfAll([sharedBy(page, editor), guessed])), [page, editor].map(textOf)];
-  const shared = doc.getText(textMember);
-  removePlaces(
-    shared,
-    piecesOf(shared).filter((piece) => piece.isShown && isKnownIn(guessed, piece)),
-  );
+  const takenBack = piecesOf(doc).filter((piece) => piece.isShown && isKnownIn(guessed, piece));
+  removePlaces(doc, takenBack);
   noteGuess(rewriteText(doc, mergeWrites(shown, texts, digest), digest), both, digest);
   noteClashes(doc, shown, texts, digest);
   return true;

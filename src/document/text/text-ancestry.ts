@@ -15,7 +15,7 @@ import { hasDerivedForm } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
 import { followsTextMerge } from './first-merges.ts';
 import { wasEditedLive } from './live-history.ts';
-import { hasAllOf, openState, plainTextOf, textMember } from './live-text.ts';
+import { hasAllOf, openState, plainTextOf } from './live-text.ts';
 import type { Ancestry } from './merged-text.ts';
 import { piecesOf } from './text-pieces.ts';
 import { guessesOf, sourcesOf } from './text-sources.ts';
@@ -109,8 +109,7 @@ function continuerOf(revisions: readonly Revision[], bodies: readonly JsonObject
 /** The first text of a state is the work of one author. */
 function beginsWith(state: Doc, text: string): boolean {
   const written = new Map<number, string>();
-  for (const { id, text } of piecesOf(state.getText(textMember)))
-    written.set(id.client, (written.get(id.client) ?? '') + text);
+  for (const { id, text } of piecesOf(state)) written.set(id.client, (written.get(id.client) ?? '') + text);
   return [...written.values()].includes(text);
 }
 

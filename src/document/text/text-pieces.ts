@@ -9,15 +9,18 @@
 import {
   ContentString,
   createID,
+  type Doc,
   getItemCleanEnd,
   getState,
   type ID,
   Item,
   isDeleted,
   type Snapshot,
-  type Text,
 } from 'yjs';
 import type { Difference } from './text-differences.ts';
+
+/** The name of the shared text in its document of Yjs. */
+export const textMember = 'text';
 
 export interface Places {
   readonly place: number;
@@ -34,9 +37,10 @@ export interface Piece extends Places {
 }
 
 /** @param states each of them has a piece whole or not at all */
-export function piecesOf(text: Text, states: readonly Snapshot[] = []): readonly Piece[] {
+export function piecesOf(doc: Doc, states: readonly Snapshot[] = []): readonly Piece[] {
+  const text = doc.getText(textMember);
   const pieces: Piece[] = [];
-  text.doc?.transact(() => {
+  doc.transact(() => {
     // Yjs splits pieces at the bounds of a state that it shows, and joins them again after the transaction.
     for (const state of states) text.toDelta(state);
     let place = 0;
@@ -69,9 +73,9 @@ export interface Insertion {
  * whole text for each call, or jump to a remembered place, where they do not know the format.
  * @param insertions in the order of their places
  */
-export function insertAtPlaces(text: Text, insertions: readonly Insertion[]): void {
-  const doc = text.doc!;
-  const shown = piecesOf(text).filter(({ isShown }) => isShown);
+export function insertAtPlaces(doc: Doc, insertions: readonly Insertion[]): void {
+  const text = doc.getText(textMember);
+  const shown = piecesOf(doc).filter(({ isShown }) => isShown);
   doc.transact((transaction) => {
     // All releases number the pieces of an inferred edit from the end.
     for (const { insert, place } of insertions.toReversed()) {
@@ -94,7 +98,7 @@ export function insertAtPlaces(text: Text, insertions: readonly Insertion[]): vo
 }
 
 /** @param ranges do not overlap */
-export function removePlaces(text: Text, ranges: readonly Places[]): void {
+export function removePlaces(doc: Doc, ranges: readonly Places[]): void {
   let at = 0;
   const steps = ranges
     .toSorted((a, b) => a.place - b.place)
@@ -103,12 +107,12 @@ export function removePlaces(text: Text, ranges: readonly Places[]): void {
       at = place + length;
       return [{ retain }, { delete: length }];
     });
-  text.applyDelta(steps);
+  doc.getText(textMember).applyDelta(steps);
 }
 
 /** Moves differences of the plain text to their places. A writer of plain text does not see the pictures, so they stay. */
-export function aroundPictures(text: Text, differences: readonly Difference[]): readonly Difference[] {
-  const pictures = piecesOf(text)
+export function aroundPictures(doc: Doc, differences: readonly Difference[]): readonly Difference[] {
+  const pictures = piecesOf(doc)
     .filter((piece) => piece.isShown && piece.text === '')
     .map(({ place }, count) => place - count);
   const placed: Difference[] = [];

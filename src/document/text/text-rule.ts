@@ -2,7 +2,7 @@
 
 import type { ResolverRule, Rule } from '../merge/resolve.ts';
 import { withState } from './live-text.ts';
-import { areEqualTexts, hasTextOrNone, mergedText, withoutText } from './merged-text.ts';
+import { areEqualTexts, hasTextOrNone, mergedText, onlyText, withoutText } from './merged-text.ts';
 import { ancestryOf, choicesOfSides } from './text-ancestry.ts';
 
 export const textRule = {
@@ -11,6 +11,7 @@ export const textRule = {
   choicesOfSides,
   hasTextOrNone,
   mergedText,
+  onlyText,
   withoutText,
   withState,
 };

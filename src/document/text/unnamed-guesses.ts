@@ -8,7 +8,7 @@
 
 import { createSnapshot, type Doc, type Snapshot } from 'yjs';
 import { namesOf, wasEditedLive } from './live-history.ts';
-import { includes, sharedText, textMember, textWith } from './live-text.ts';
+import { includes, sharedText, textWith } from './live-text.ts';
 import { signaturesOf } from './signatures.ts';
 import { differences, letter, linesOf, wordsOf } from './text-differences.ts';
 import { isKnownIn, isShownIn, piecesOf } from './text-pieces.ts';
@@ -32,7 +32,7 @@ export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boole
   // Editors may begin a page on two nodes.
   if (shared.sv.size === 0 && wasEditedLive(doc)) return false;
   const truthful = new Set([...marks, ...[...namesOf(doc).keys()].map(Number)]);
-  return piecesOf(doc.getText(textMember), [state, shared]).some(
+  return piecesOf(doc, [state, shared]).some(
     (piece) => isKnownIn(state, piece) && !isKnownIn(shared, piece) && !truthful.has(piece.id.client),
   );
 }
@@ -72,7 +72,7 @@ export function mayBeMisjoined(
 function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): string {
   const parts: string[] = [];
   let hadGap = false;
-  for (const piece of piecesOf(doc.getText(textMember), [shared])) {
+  for (const piece of piecesOf(doc, [shared])) {
     if (isShownIn(shared, piece)) {
       // Two words stay apart although both sides have deleted the space between them.
       if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`))
@@ -88,7 +88,7 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
 /** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */
 function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | undefined): boolean {
   let [isFound, followsDeletion] = [false, false];
-  for (const piece of piecesOf(doc.getText(textMember), [shared])) {
+  for (const piece of piecesOf(doc, [shared])) {
     if (isKnownIn(shared, piece))
       followsDeletion = !piece.isShown && (followsDeletion || !isShownIn(shared, piece));
     else if (kindOfAuthor(piece.id.client) === 'editor') {
