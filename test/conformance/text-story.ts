@@ -292,7 +292,7 @@ export class TextStory {
         ? this.#written.get(revision)?.body
         : undefined;
     const ancestry = textRule.ancestryOf(graph, live, bodyOf);
-    const body = textRule.mergedText(bodies, ancestry.bodies[0] ?? {}, digest, ancestry, live);
+    const body = textRule.mergedText(bodies, ancestry, digest, live);
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));
     const made = { body, added: all('added'), deleted: all('deleted') };

@@ -155,7 +155,7 @@ class Reading {
     const origins = former === undefined ? states : [former, ...states];
     const known = editsOfAll(origins.map((each) => snapshot(each)));
     const guesses = new Set(origins.flatMap((each) => [...guessesOf(each)]));
-    const stored = former === undefined ? text : followed(former, { text, states: () => states }, digest);
+    const stored = former === undefined ? text : followed(former, { text, states }, digest);
     const edits = editsBeyond(snapshot(stored), known);
     // A merge has noted its own guess.
     noteGuess(stored, merged === undefined ? known : editsOfAll([known, snapshot(merged)]), digest);

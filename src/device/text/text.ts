@@ -167,9 +167,9 @@ export class SharedText {
     if (body === undefined || hasSameText(body, this.#stored.body)) return;
     const former = copyOf(this.doc, this.#stored.state);
     const text = openBody(body, digest128);
-    const states = () => [openState(body) ?? emptyText()];
-    const next = hasAllOf(text, former) ? text : followed(former, { text, states }, digest128);
-    noteGuess(next, editsOfAll([this.#stored.state, ...states().map((own) => snapshot(own))]), digest128);
+    const own = openState(body) ?? emptyText();
+    const next = hasAllOf(text, former) ? text : followed(former, { text, states: [own] }, digest128);
+    noteGuess(next, editsOfAll([this.#stored.state, snapshot(own)]), digest128);
     shortenLineEnds(next);
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
@@ -189,6 +189,6 @@ export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers 
     openState(body) ? sourcesIn(body) <= sourcesIn(base) : generationIn(body) === generationIn(base) + 1;
   const isAll = ancestor !== undefined && bodies.every(followsNoMerge);
   const text = isAll ? plainTextOf(base) : undefined;
-  const merged = mergedText(bodies, base, digest128, { bodies: [base], text });
+  const merged = mergedText(bodies, { bodies: [base], text }, digest128);
   return merged === 'conflict' ? undefined : merged;
 }

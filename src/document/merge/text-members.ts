@@ -26,13 +26,7 @@ export function planTexts(
   return () => {
     // Nodes may write the same text with its edits in other bytes, when their releases of Yjs differ.
     if (own.every((members) => rule.areEqualTexts(members, own[0]!))) return own.map(() => own[0]!);
-    const text = rule.mergedText(
-      own,
-      {},
-      digest,
-      { ...ancestry, areApart: isMadeUp },
-      isMadeUp ? [] : revisions,
-    );
+    const text = rule.mergedText(own, { ...ancestry, areApart: isMadeUp }, digest, isMadeUp ? [] : revisions);
     return text === 'conflict' ? own : own.map(() => text);
   };
 }

@@ -19,7 +19,7 @@ const returnsOfLineEnds = /(?<!\r)\r+(?=\n)/g;
 interface StoredNow {
   readonly text: Doc;
   /** The states that the bodies have, without edits for their plain texts. */
-  readonly states: () => readonly Doc[];
+  readonly states: readonly Doc[];
 }
 
 /** @param former the stored text that the editors have. It may be changed */
@@ -29,7 +29,7 @@ export function followed(former: Doc, { states, text }: StoredNow, digest: Diges
   // The copy lacks edits that wait for unknown ones. Such edits are the unstored words of people on another node.
   addEdits(both, copyOf(text));
   if (forEditors(both) === wanted) return both;
-  if (states().every((state) => hasAllOf(former, state))) return rewriteText(former, wanted, digest);
+  if (states.every((state) => hasAllOf(former, state))) return rewriteText(former, wanted, digest);
   const stored = snapshot(text);
   const surplus = piecesOf(both, [stored]).filter((piece) => piece.isShown && !isKnownIn(stored, piece));
   removePlaces(both, surplus);

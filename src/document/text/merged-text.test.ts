@@ -6,14 +6,17 @@ import type { Revision } from '../graph/revision.ts';
 import { addRevision, emptyGraph } from '../graph/revision-graph.ts';
 import { hasDerivedForm } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { openBody, openState, storedText, withState } from './live-text.ts';
+import { openBody, openState, plainTextOf, storedText, withState } from './live-text.ts';
 import { mergedText } from './merged-text.ts';
 import { sign } from './signatures.ts';
 import { ancestryOf } from './text-ancestry.ts';
 import { clashesOf } from './text-clashes.ts';
 
+/** The ancestry of sides that all come from this body. */
+const from = (base: JsonObject) => ({ bodies: [base], text: plainTextOf(base) });
+
 function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
-  const merge = mergedText(sides, base, digest128);
+  const merge = mergedText(sides, from(base), digest128);
   assert(merge !== 'conflict');
   return merge;
 }
@@ -78,10 +81,7 @@ it('merges of different revisions of a device come to its last text', () => {
     const ancestry = ancestryOf(graph, merges, (revision) => bodies.get(revision));
     const sides = merges.map((revision) => bodies.get(revision)!);
     expect(ancestry.bodies).toHaveLength(2);
-    for (const ancestor of ancestry.bodies)
-      expect(mergedText(sides, ancestor, digest128, ancestry)).toMatchObject({
-        text: `My ${lines.join('\n')}`,
-      });
+    expect(mergedText(sides, ancestry, digest128)).toMatchObject({ text: `My ${lines.join('\n')}` });
   });
   fc.assert(story, { seed: 1, numRuns: 150 });
 });
@@ -91,7 +91,7 @@ it.each([
   ['lose a letter', 'List\ntea\nham', 'List\ntea', 'List\ntea rum'],
 ])('the conflict stays when the ancestors are gone and the merge would %s', (_, text, early, late) => {
   const merges = [early, late].map((side) => merged({ text }, { text: `My ${text}` }, { text: side }));
-  expect(mergedText(merges, {}, digest128, { bodies: [] })).toBe('conflict');
+  expect(mergedText(merges, { bodies: [] }, digest128)).toBe('conflict');
 });
 
 it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lines that end in %j', (end) => {
@@ -102,7 +102,7 @@ it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lin
 
 it('the conflict stays when the sides have the same new word in different places of a line', () => {
   const sides = [{ text: 'ham tea' }, { text: 'tea ham' }];
-  expect(mergedText(sides, { text: 'tea' }, digest128)).toBe('conflict');
+  expect(mergedText(sides, from({ text: 'tea' }), digest128)).toBe('conflict');
 });
 
 it.each([
@@ -114,7 +114,7 @@ it.each([
   ['tea\nrum', 'tea\negg\nham', 'tea\nham\nrum'],
   ['tea\nmilk\nham', 'milk\nham\ntea', 'milk\nham'],
 ])('the conflict stays when %j became %j and %j without their edits', (text, one, other) => {
-  expect(mergedText([{ text: one }, { text: other }], { text }, digest128)).toBe('conflict');
+  expect(mergedText([{ text: one }, { text: other }], from({ text }), digest128)).toBe('conflict');
 });
 
 it('notes a line in which two plain texts have changed different words', () => {
@@ -141,7 +141,7 @@ describe('whole texts that nodes have taken', () => {
       const sides = [one, other].map((texts, at) =>
         texts.reduce((body, next) => put(body, next, names[at]!), base),
       );
-      expect(mergedText(sides, {}, digest128, gone)).toMatchObject({ text: expect.stringMatching(wanted) });
+      expect(mergedText(sides, gone, digest128)).toMatchObject({ text: expect.stringMatching(wanted) });
     }
   });
 
@@ -171,7 +171,7 @@ describe('whole texts that nodes have taken', () => {
       );
       fc.pre(base.text !== `buy ${last} now`);
       const sides = [letterwise(base, `buy ${last} now`), whole(base, 'buy dog now')];
-      const merge = mergedText(sides, base, digest128);
+      const merge = mergedText(sides, from(base), digest128);
       if (merge !== 'conflict') expect([`buy ${last} dog now`, `buy dog ${last} now`]).toContain(merge.text);
     });
     fc.assert(story, { numRuns: 300 });
@@ -182,7 +182,7 @@ describe('whole texts that nodes have taken', () => {
     const merges = [...'abcdef'].map((name) => {
       const sides = [put(base, 'tea hot', name), put(base, 'tea\nham', name)];
       expect(merged(base, ...sides).text).toBe('tea hot\nham');
-      const merge = mergedText(sides, {}, digest128, gone);
+      const merge = mergedText(sides, gone, digest128);
       return merge === 'conflict' ? merge : merge.text;
     });
     expect(new Set(merges)).toEqual(new Set(['conflict', 'tea hot\nham']));
@@ -192,7 +192,7 @@ describe('whole texts that nodes have taken', () => {
     const base = put({}, 'tea\nham', '');
     const added = { ...base, text: 'hot tea\nham' };
     const sides = [put(base, 'tea\nham roll', 'a'), { ...base, text: 'hot tea\negg\nham' }];
-    expect(mergedText(sides, {}, digest128, gone)).toBe('conflict');
+    expect(mergedText(sides, gone, digest128)).toBe('conflict');
     expect(merged(added, ...sides).text).toBe('tea\negg\nham roll');
   });
 });
@@ -208,7 +208,7 @@ function mergeAt(rows: readonly string[], bodies: Readonly<Record<string, JsonOb
   const leaves = graph.leaves.flatMap(({ deleted, revision }) => (deleted ? [] : [revision]));
   const ancestry = ancestryOf(graph, leaves, (revision) => bodies[revision]);
   const sides = leaves.map((revision) => bodies[revision]!);
-  const merge = mergedText(sides, {}, digest128, ancestry);
+  const merge = mergedText(sides, ancestry, digest128);
   return merge === 'conflict' ? merge : merge.text;
 }
 
@@ -274,7 +274,7 @@ describe('states that name no guesses, as before release 0.3.0', () => {
     ['double the text', guessed([9, 0, ' ham']), storedText(openBody({ text: 'hot tea' }, digest128))],
     ['break a word', guessed([0, 4, '']), guessed([1, 4, ''], [5, 0, '!'])],
   ])('stay in conflict after a compaction if their join could %s', (_, ...sides) => {
-    expect(mergedText(sides, {}, digest128, gone)).toBe('conflict');
+    expect(mergedText(sides, gone, digest128)).toBe('conflict');
   });
 
   it('are merged from their ancestor', () => {
@@ -283,7 +283,7 @@ describe('states that name no guesses, as before release 0.3.0', () => {
   });
 
   it('are joined if they have no change in common, or if this release has made the changes', () => {
-    const joined = (...sides: JsonObject[]) => mergedText(sides, {}, digest128, gone);
+    const joined = (...sides: JsonObject[]) => mergedText(sides, gone, digest128);
     expect(joined(guessed([0, 0, 'hot ']), guessed([9, 0, ' ham']))).toMatchObject({
       text: 'hot tea\ntoast ham',
     });
@@ -298,7 +298,7 @@ describe('states that name no guesses, as before release 0.3.0', () => {
       doc.getText('text').insert(place, 'hot ');
       return storedText(doc);
     });
-    expect(mergedText(sides, {}, digest128, gone)).toMatchObject({ text: 'hot tea\nhot toast' });
+    expect(mergedText(sides, gone, digest128)).toMatchObject({ text: 'hot tea\nhot toast' });
   });
 });
 
@@ -308,7 +308,7 @@ it('a merge stays as it is beside a side that it has taken in', () => {
     storedText(openBody({ ...base, text }, digest128)),
   );
   const merge = (sides: JsonObject[], ...names: string[]) =>
-    mergedText(sides, {}, digest128, { bodies: [] }, names as Revision[]) as JsonObject;
+    mergedText(sides, { bodies: [] }, digest128, names as Revision[]) as JsonObject;
   const first = merge([one!, other!], '2-a', '2-b');
   expect(merge([first, other!], '3-c', '2-b')).toEqual(first);
 });

@@ -55,15 +55,11 @@ export interface Ancestry {
   readonly areApart?: boolean | undefined;
 }
 
-/**
- * The members of a merge that hold its text.
- * @param base the body from which all sides come; it counts only without an ancestry
- */
+/** The members of a merge that hold its text. */
 export function mergedText(
   sides: readonly JsonObject[],
-  base: JsonObject,
+  ancestry: Ancestry,
   digest: Digest,
-  ancestry: Ancestry = { bodies: [base], text: plainTextOf(base) },
   revisions: readonly Revision[] = [],
 ): JsonObject | 'conflict' {
   const [first, texts] = [sides[0], sides.map(plainTextOf)];
