@@ -82,33 +82,53 @@ export function certainMerge(
 ): Doc | undefined {
   const sides = bodies.map(openSide);
   const texts = sides.map(({ text }) => text);
-  const areEqual = texts.every((text) => text === texts[0]);
   const roundsOfSides = sides.map(({ isPlain, state }) => (isPlain ? 0 : roundsOf(state)));
   const rounds = Math.min(...roundsOfSides);
   const join = joinOf(sides, ancestry, digest);
-  let { doc } = join;
-  const wanted = join.guessers === 0 ? sharedText(doc) : areEqual ? texts[0] : mergedWords(join, ancestry);
-  if (wanted === undefined) return undefined;
-  const isCorrected = wanted !== sharedText(doc);
-  // Nodes could correct the corrections of each other. So one of several states with the same text goes on, unless editors hold them.
-  const isChosen = isCorrected && areEqual && !wasEditedLive(doc) && sides.some(({ isPlain }) => !isPlain);
-  const isNewRound = !areEqual || (isCorrected && !isChosen);
-  if (isNewRound && rounds === roundsMax && join.guessers > 0) return undefined;
-  if (isChosen) doc = bestStateOf(bodies.filter((_, at) => !sides[at]!.isPlain));
-  else if (isCorrected) {
+  const outcome = chooseOutcome(join, ancestry, rounds);
+  if (outcome.kind === 'conflict') return undefined;
+  const doc = outcome.kind === 'one_state' ? bestStateOf(sides) : join.doc;
+  if (outcome.kind === 'corrected') {
     const known = snapshot(doc);
     // A first state follows the ancestor, because editors may have that one.
     if (known.sv.size === 0) changeText(doc, ancestry.text ?? '', digest);
-    noteGuess(rewriteText(doc, wanted, digest), known, digest);
+    noteGuess(rewriteText(doc, outcome.text, digest), known, digest);
   }
-  if (!areEqual && join.guessers > 1) noteClashes(doc, ancestry.text!, texts, digest);
+  if (join.textsDiffer && join.guessers > 1) noteClashes(doc, ancestry.text!, texts, digest);
   // An earlier merge with this text brings no change. A note of it would call for one more merge, and so on for ever.
-  const merged = revisions.filter((_, at) => texts[at] !== wanted || roundsOfSides[at] === 0);
+  const merged = revisions.filter((_, at) => texts[at] !== outcome.text || roundsOfSides[at] === 0);
   const sources = sides.flatMap(({ state }) => sourcesOf(state));
   noteSources(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
+  const isNewRound = join.textsDiffer || outcome.kind === 'corrected';
   const round = Math.min(isNewRound ? rounds + 1 : rounds || 1, roundsMax);
   if (round > roundsOf(doc)) note(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
   return doc;
+}
+
+type TextMergeOutcome =
+  /** The join of the states has the right text. */
+  | { readonly kind: 'joined'; readonly text: string }
+  /** The join has to be edited until it has this text. */
+  | { readonly kind: 'corrected'; readonly text: string }
+  /** All sides have this text and their join has another one. The state of one side goes on. */
+  | { readonly kind: 'one_state'; readonly text: string }
+  | { readonly kind: 'conflict' };
+
+/** @param rounds the merges in a row that all sides have been through (rule 4) */
+function chooseOutcome(join: Join, ancestry: Ancestry, rounds: number): TextMergeOutcome {
+  const { doc, guessers, sides, textsDiffer } = join;
+  const joined = sharedText(doc);
+  if (guessers === 0) return { kind: 'joined', text: joined };
+  if (textsDiffer) {
+    const text = rounds < roundsMax ? mergedWords(join, ancestry) : undefined;
+    if (text === undefined) return { kind: 'conflict' };
+    return { kind: text === joined ? 'joined' : 'corrected', text };
+  }
+  const { text } = sides[0]!;
+  if (text === joined) return { kind: 'joined', text };
+  // Nodes could correct the corrections of each other. So one of the states goes on, unless editors hold them.
+  if (!wasEditedLive(doc) && sides.some(({ isPlain }) => !isPlain)) return { kind: 'one_state', text };
+  return rounds < roundsMax ? { kind: 'corrected', text } : { kind: 'conflict' };
 }
 
 /** Merges texts that different writers have made of one text, like writes over HTTP. That never fails. */
@@ -132,6 +152,7 @@ function add(doc: Doc, state: Doc) {
 }
 
 interface Side {
+  readonly body: JsonObject;
   readonly text: string;
   /** The state as the body has it; an empty one if it has none. */
   readonly state: Doc;
@@ -141,12 +162,13 @@ interface Side {
 
 function openSide(body: JsonObject): Side {
   const [text, own] = [plainTextOf(body), openState(body)];
-  return { text, state: own ?? emptyText(), isPlain: own === undefined || sharedText(own) !== text };
+  return { body, text, state: own ?? emptyText(), isPlain: own === undefined || sharedText(own) !== text };
 }
 
 interface Join {
   readonly sides: readonly Side[];
   readonly ancestors: readonly Side[];
+  readonly textsDiffer: boolean;
   /** Has the edits of all states. */
   readonly doc: Doc;
   /** The number of sides with a guess that another one lacks; infinite if the states do not tell what the sides have changed. */
@@ -168,7 +190,8 @@ function joinOf(sides: readonly Side[], ancestry: Ancestry, digest: Digest): Joi
     const pair = add(doc, state);
     areTrue &&= guessers < 2 && mendJoin(doc, pair, digest) && !mayBeMisjoined(doc, pair, ancestry.text);
   }
-  return { sides, ancestors, doc, guessers: areTrue ? guessers : Number.POSITIVE_INFINITY };
+  const textsDiffer = sides.some(({ text }) => text !== sides[0]!.text);
+  return { sides, ancestors, textsDiffer, doc, guessers: areTrue ? guessers : Number.POSITIVE_INFINITY };
 }
 
 /** Whether states without a common author may have been made of the same text. Together they would have that text twice. */
@@ -205,11 +228,11 @@ function hasDeletedBroughtWord({ ancestors, doc, sides }: Join): boolean {
   });
 }
 
-/** The longest one, which is the same on all nodes. */
-function bestStateOf(bodies: readonly JsonObject[]): Doc {
-  const states = bodies.map((body) => String(body.yjs));
+/** The longest state that reads as its side's text, which is the same on all nodes. */
+function bestStateOf(sides: readonly Side[]): Doc {
+  const states = sides.filter(({ isPlain }) => !isPlain).map(({ body }) => String(body.yjs));
   const [best] = states.sort((a, b) => b.length - a.length || (a < b ? 1 : -1));
-  return openState({ yjs: best! })!;
+  return openState({ yjs: best })!;
 }
 
 /** The number of merges since somebody has edited the text. */
