@@ -189,7 +189,7 @@ class Reading {
   /** The text of a conflict. Undefined where the rule `text` gives up. */
   #merged(sides: readonly TextRevision[]): Doc | undefined {
     const live = sides.map(({ revision }) => revision);
-    const bodyOf = (revision: Revision) => this.#stored([{ revision }])[0]?.body;
+    const bodyOf = (revision: Revision) => this.#read(revision)?.body;
     const bodies = sides.map(({ body }) => body);
     return certainMerge(bodies, ancestryOf(this.#graph, live, bodyOf), live, digest);
   }
@@ -221,23 +221,21 @@ class Reading {
 
   #parentOf(revision: Revision): TextRevision | undefined {
     const parent = nodeOf(this.#graph, revision)?.parents[0] ?? mergedParentOf(this.#graph, revision, digest);
-    return parent && this.#stored([{ revision: parent }])[0];
+    return parent && this.#read(parent);
   }
 
   #stored(all: readonly { readonly revision: Revision }[]): readonly TextRevision[] {
-    return all.flatMap(({ revision }) => {
-      const record = this.#recordOf(revision);
-      if (record !== undefined) return [{ revision, body: parsed(record.body) }];
-      const isDerived =
-        nodeOf(this.#graph, revision) === undefined && isDerivedTombstone(this.#graph, revision, digest);
-      return isDerived ? [{ revision, body: {} }] : [];
-    });
+    return all.flatMap(({ revision }) => this.#read(revision) ?? []);
   }
 
-  #recordOf(revision: Revision): BodyRecord | undefined {
+  #read(revision: Revision): TextRevision | undefined {
     const { records } = this.#given;
-    if (nodeOf(this.#graph, revision)?.stored === true && !records.has(revision)) throw new Lacking(revision);
-    return records.get(revision);
+    const node = nodeOf(this.#graph, revision);
+    if (node?.stored === true && !records.has(revision)) throw new Lacking(revision);
+    const record = records.get(revision);
+    if (record !== undefined) return { revision, body: parsed(record.body) };
+    const isDerived = node === undefined && isDerivedTombstone(this.#graph, revision, digest);
+    return isDerived ? { revision, body: {} } : undefined;
   }
 }
 

@@ -23,7 +23,7 @@ import { isJsonObject } from '../json/json-values.ts';
 import { textWith } from './live-text.ts';
 import { deletersIn, historyName, signaturesOf } from './signatures.ts';
 import { textMember } from './text-pieces.ts';
-import { deletionsBeyond, editsOfAll } from './text-states.ts';
+import { editsBeyond, editsOfAll } from './text-states.ts';
 
 /** The last time that a `Date` can hold. */
 const timeMsMax = 8.64e15;
@@ -62,21 +62,16 @@ export interface Change {
  */
 export function addVersion(
   doc: Doc,
-  {
-    by,
-    nameOf,
-    timeMs,
-  }: Version & { readonly timeMs: number; readonly nameOf: (client: number) => string | undefined },
+  { by, nameOf, timeMs }: Pick<Entry, 'by' | 'timeMs'> & { nameOf(client: number): string | undefined },
   state = snapshot(doc),
 ): void {
   const edits = newEdits(doc, state);
   if (edits === undefined) return;
-  const names = Object.fromEntries(
-    [...edits.sv.keys()].flatMap((client) => {
-      const name = nameOf(client);
-      return name === undefined ? [] : [[String(client), name]];
-    }),
-  );
+  const names: Record<string, string> = {};
+  for (const client of edits.sv.keys()) {
+    const name = nameOf(client);
+    if (name !== undefined) names[client] = name;
+  }
   const entry: Entry = {
     timeMs,
     by: [...new Set([...Object.values(names), ...by])].toSorted(),
@@ -125,24 +120,18 @@ export function textAt(doc: Doc, count: number): string {
 /** The text of a later version, with what was added to an earlier one and what was removed. */
 export function changesBetween(doc: Doc, from: number, to: number): readonly Change[] {
   const names = namesOf(doc);
-  const parts: readonly { readonly insert?: unknown; readonly attributes?: { readonly ychange?: Mark } }[] =
+  const parts: readonly { insert?: unknown; attributes?: { ychange?: Omit<Change, 'text'> } }[] =
     doc.transact((transaction) => {
       const deleterOf = deletersIn(transaction);
-      return doc
-        .getText(textMember)
-        .toDelta(stateAt(doc, to), stateAt(doc, from), (change: Mark['change'], id: ID) => {
-          const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
-          return { change, ...(name !== undefined && { by: name }) };
-        });
+      const describe = (change: Change['change'], id: ID) => {
+        const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
+        return { change, ...(name !== undefined && { by: name }) };
+      };
+      return doc.getText(textMember).toDelta(stateAt(doc, to), stateAt(doc, from), describe);
     });
   return parts.flatMap(({ attributes, insert }) =>
     typeof insert === 'string' ? [{ text: insert, ...attributes?.ychange }] : [],
   );
-}
-
-interface Mark {
-  readonly change: 'added' | 'removed';
-  readonly by?: string;
 }
 
 interface ReadEntry extends Entry {
@@ -199,12 +188,7 @@ function stateAt(doc: Doc, count: number): Snapshot {
 /** The edits that no version has. */
 function newEdits(doc: Doc, present = snapshot(doc)): Snapshot | undefined {
   const entries = entriesOf(doc);
-  const known = stateAt(doc, entries.length);
   const writers = new Set([doc.clientID, ...entries.map(({ client }) => client)]);
-  const clocks = [...present.sv].filter(
-    ([client, clock]) => clock > (known.sv.get(client) ?? 0) && !writers.has(client),
-  );
-  const deletions = deletionsBeyond(present.ds, known.ds);
-  if (clocks.length === 0 && deletions.clients.size === 0) return undefined;
-  return createSnapshot(deletions, new Map(clocks));
+  const clocks = new Map([...present.sv].filter(([client]) => !writers.has(client)));
+  return editsBeyond(createSnapshot(present.ds, clocks), editsOfAll(entries.map(({ state }) => state)));
 }

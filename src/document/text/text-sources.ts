@@ -39,7 +39,7 @@ const encoder = new TextEncoder();
 export function noteGuess(doc: Doc, known: Snapshot, digest: Digest): void {
   const guess = editsBeyond(snapshot(doc), known);
   if (guess !== undefined && (guess.sv.size > 0 || deletesLetters(doc, guess)))
-    note(doc, guessesName, [keyOf(guess, digest)], true, digest);
+    note(doc, guessesName, [digest(encodeSnapshot(guess)).slice(0, keyLength)], true, digest);
 }
 
 /** Where two states have written the same note, their join deletes one of the two. That is no guess. */
@@ -154,10 +154,6 @@ export function sourcesOf(doc: Doc): readonly Revision[] {
 
 function isRevision(text: string): text is Revision {
   return parseRevision(text) !== undefined;
-}
-
-function keyOf(edits: Snapshot, digest: Digest): string {
-  return digest(encodeSnapshot(edits)).slice(0, keyLength);
 }
 
 /** Writes keys into a map of the state, alike on every node. @param value follows from the keys, because these choose the author */

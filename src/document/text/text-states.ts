@@ -48,7 +48,7 @@ export function editsBeyond({ ds, sv }: Snapshot, known: Snapshot): Snapshot | u
   return clocks.size === 0 && deletions.clients.size === 0 ? undefined : createSnapshot(deletions, clocks);
 }
 
-export function deletionsBeyond(all: Deletions, known: Deletions): Deletions {
+function deletionsBeyond(all: Deletions, known: Deletions): Deletions {
   const deletions = createDeleteSet();
   for (const [client, ranges] of all.clients) {
     const left = without(ranges, known.clients.get(client) ?? []);
