@@ -51,14 +51,13 @@ export function liveGroups(members: readonly Member[], dropped: readonly Marks[]
   const byKey = new Map<string, Member[]>();
   for (const member of members) {
     const key = keyOf(member.value);
-    if (!byKey.get(key)?.push(member)) byKey.set(key, [member]);
+    if (!byKey.has(key)) byKey.set(key, []);
+    byKey.get(key)!.push(member);
   }
-  const marksOf = (some: readonly Member[]) => some.map(({ marks }) => marks);
-  const groups = Array.from(byKey, ([key, members]) => ({
-    key,
-    members,
-    marks: joinedMarks(marksOf(members), []),
-  }));
+  const groups = Array.from(byKey, ([key, members]) => {
+    const vectors = members.map(({ marks }) => marks);
+    return { key, members, marks: joinedMarks(vectors, []) };
+  });
   if (groups.length === 1) return groups;
   const views = groups.map((group) => ({ group, heads: group.marks.heads, knows: knowledgeOf(group) }));
   const stays = ({ heads, knows }: (typeof views)[number]) => {
@@ -121,7 +120,17 @@ export interface JoinedSide extends Joined {
 /**
  * The sides that stay of some documents. A document goes into the first side that has all its contested values. If it needs several
  * of the first `sidesMax` for that, it goes into none: to a replica without marks, that side would seem to have replaced the others.
- * @param ownValues for each document one more value that must stay
+ *
+ * Five documents, the best first, come from {a:0, b:0, c:0}. Each has written the fields that are not 0, so `a` and `b` are contested:
+ *
+ *     0  {a:1, b:1, c:0}    becomes the side {a:1, b:1, c:5}
+ *     1  {a:2, b:2, c:0}    becomes the side {a:2, b:2, c:5}
+ *     2  {a:2, b:0, c:0}    goes into the second side, which has its a:2
+ *     3  {a:0, b:0, c:5}    has no contested value, so it goes into the first side
+ *     4  {a:1, b:2, c:0}    goes into none: its a:1 is in the first side, and its b:2 in the second
+ *
+ * The result has these two sides, with the places [0, 3] and [1, 2].
+ * @param ownValues for each document one more value that must stay, such as a text that could not be merged
  */
 export function joinDocuments(
   documents: readonly Member[],

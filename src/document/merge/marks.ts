@@ -106,7 +106,8 @@ export function membersOf(content: Content): JsonObject {
   const joined = yjs !== undefined && {
     text: new TextWithState({ ...(text !== undefined && { text }), yjs }),
   };
-  return { ...members, ...joined, _attachments: namedBlobs(content) };
+  const blobs = content.attachments.map(({ blob, name }) => [name, blob]);
+  return { ...members, ...joined, _attachments: Object.fromEntries(blobs) };
 }
 
 /** Undoes {@link membersOf}, except that `_attachments` stays. */
@@ -117,10 +118,6 @@ export function documentOf(members: JsonObject): JsonObject {
 
 export function bodyIn({ body }: Pick<Content, 'body'>): JsonObject {
   return readStoredJson(new TextDecoder().decode(body));
-}
-
-function namedBlobs({ attachments }: Pick<Content, 'attachments'>): JsonObject {
-  return Object.fromEntries(attachments.map(({ blob, name }) => [name, blob]));
 }
 
 /** Follows tree parents only: every replica and every client passes these on. */
@@ -174,8 +171,8 @@ export function joinedMarks(kept: readonly Marks[], replaced: readonly Marks[]):
   const all = [...new Set(kept.flatMap(({ heads }) => heads))].sort(latestFirst);
   const earlier = [...kept.flatMap(({ past }) => past), ...replaced.flatMap(everyMark)];
   const isReplaced = coverOf(earlier);
-  const isLatest = firstOfRun();
-  const live = all.filter((mark) => isLatest(mark) && !isReplaced(mark));
+  const latest = firstOfRuns(all);
+  const live = all.filter((mark) => latest.has(mark) && !isReplaced(mark));
   // Only marks that contradict each other leave no head.
   const heads = new Set(live.length > 0 ? live : all);
   return { heads: [...heads], past: shortened([...all, ...earlier].filter((mark) => !heads.has(mark))) };
@@ -186,14 +183,16 @@ export function everyMark({ heads, past }: Marks): readonly Mark[] {
 }
 
 export function shortened(past: readonly Mark[]): readonly Mark[] {
-  const isLatest = firstOfRun();
   const sorted = [...new Set(past)].sort(latestFirst);
-  return sorted.filter((mark, at) => isLatest(mark) || at < recentMarks).slice(0, pastMarksMax);
+  const latest = firstOfRuns(sorted);
+  return sorted.filter((mark, at) => latest.has(mark) || at < recentMarks).slice(0, pastMarksMax);
 }
 
-function firstOfRun(): (mark: Mark) => boolean {
-  const runs = new Set<string>();
-  return (mark) => runs.size < runs.add(partsOf(mark)[1] ?? mark).size;
+/** The first write of each run. A write without a run is a run of its own. */
+function firstOfRuns(writes: readonly Mark[]): ReadonlySet<Mark> {
+  const byRun = new Map<string, Mark>();
+  for (const write of writes.toReversed()) byRun.set(partsOf(write)[1] ?? write, write);
+  return new Set(byRun.values());
 }
 
 /**

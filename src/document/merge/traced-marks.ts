@@ -137,11 +137,15 @@ function asStored(history: History, revision: Revision): Marked | undefined {
   return own && marks && { ...own, marks };
 }
 
+/** The revisions with several children. */
 function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
   const named = new Set<Revision>();
-  return new Set(
-    nodes.flatMap(({ parents }) => parents.filter((each) => named.size === named.add(each).size)),
-  );
+  const forks = new Set<Revision>();
+  for (const parent of nodes.flatMap(({ parents }) => parents)) {
+    if (named.has(parent)) forks.add(parent);
+    named.add(parent);
+  }
+  return forks;
 }
 
 /**
