@@ -124,7 +124,7 @@ class Reading {
     const live = isApart ? [this.#ownSide(sides)] : sides;
     // A deletion takes away the text that there was. What others type at the same time stays.
     const leaves = live.length > 0 ? live : this.#stored(treeLeaves(this.#graph, digest));
-    const stored = this.#broughtText(leaves) ?? this.#textOf(leaves, { isApart, merged });
+    const stored = this.#broughtText(leaves) ?? this.#textOf(leaves, merged, isApart);
     // A text that comes from the editors of this page has the line ends that they want.
     if (!hasAllOf(this.#page, stored)) shortenLineEnds(stored);
     return {
@@ -143,10 +143,7 @@ class Reading {
   }
 
   /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
-  #textOf(
-    leaves: readonly TextRevision[],
-    { isApart, merged }: { readonly isApart: boolean; readonly merged: Doc | undefined },
-  ): Doc {
+  #textOf(leaves: readonly TextRevision[], merged: Doc | undefined, isApart: boolean): Doc {
     const state = this.#state;
     const revisions = leaves.map(({ revision }) => revision);
     const text = merged ?? this.#united(leaves);
@@ -296,13 +293,7 @@ export function hasPage({ body, page }: Readonly<Record<'body' | 'page', Uint8Ar
 }
 
 /** The first side with the text of the page, and whether there are several sides, which differ in their texts alone. */
-export function pageBody({
-  sides,
-  text,
-}: {
-  readonly sides: readonly BodyRecord[];
-  readonly text: JsonObject;
-}) {
+export function pageBody({ sides, text }: Readonly<{ sides: readonly BodyRecord[]; text: JsonObject }>) {
   const bodies = sides.map(({ body }) => parsed(body));
   const besideText = ({ attachments }: BodyRecord, at: number) =>
     canonicalStoredJson([withoutText(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);

@@ -73,11 +73,8 @@ export class TextStates {
   async #make(edit: TextEdit): Promise<Made> {
     try {
       const tenant = `database:${this.#database}` as const;
-      return await runJob({
-        tenant,
-        name: 'withState',
-        read: () => ({ input: edit, weight: weightOf(edit) }),
-      });
+      const read = () => ({ input: edit, weight: weightOf(edit) });
+      return await runJob({ tenant, name: 'withState', read });
     } catch (error) {
       if (!isBeyondBudget(error)) throw error;
       this.refusal = error;
@@ -98,20 +95,8 @@ export function withStateInTurn(turn: Turn, edit: TextEdit): Uint8Array | undefi
 export function* withStates(edits: readonly DocumentEdit[], states: TextStates): Iterable<DocumentEdit> {
   // A spread that adds a member would give each copy a hidden class of its own, and make every reader of edits slow.
   for (const { attachments, author, base, body, deleted, id, idempotencyKey, passed, sides, user } of edits) {
-    const copy = {
-      id,
-      base,
-      deleted,
-      body,
-      attachments,
-      user,
-      idempotencyKey,
-      author,
-      passed,
-      sides,
-      states,
-    };
-    yield copy satisfies Record<keyof DocumentEdit, unknown>;
+    const own = { id, base, deleted, body, attachments, user, idempotencyKey, author, passed, sides, states };
+    yield own satisfies Record<keyof DocumentEdit, unknown>;
   }
 }
 

@@ -18,14 +18,10 @@ export function merged(entry: Entry, writing: Writing): Entry {
   const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
   const history = historyOf(entry, readHistory(entry.history), digest);
-  const end = (before: Entry, side: Revision) =>
-    withOwn(
-      before,
-      derivedTombstone(side, digest),
-      { parents: [side], deleted: true, body: '{}' },
-      writing,
-      {},
-    );
+  const end = (before: Entry, side: Revision) => {
+    const tombstone = { parents: [side], deleted: true, body: '{}' };
+    return withOwn(before, derivedTombstone(side, digest), tombstone, writing, {});
+  };
   const add = (before: Entry, { body, marks, ...merge }: MergeRevision) => {
     const parents = merge.parents.map((parent) => versionIn(before, parent)!);
     const { ms, node, user } = parents[0]!;

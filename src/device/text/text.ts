@@ -98,10 +98,8 @@ export class SharedText {
       if (isNewVersion) onVersion?.();
       isNewVersion = false;
     });
-    this.doc.on(
-      'destroy',
-      draft.subscribe(() => this.#follow()),
-    );
+    const unsubscribe = draft.subscribe(() => this.#follow());
+    this.doc.on('destroy', unsubscribe);
     this.#follow();
   }
 

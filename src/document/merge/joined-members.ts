@@ -87,10 +87,8 @@ export function ownWrites(side: Member, others: readonly unknown[]): Marks | und
   const alike = others.filter((other) => keyOf(other) === keyOf(side.value));
   if (alike.length === 0) return { ...noMarks, heads: side.marks.heads };
   const members = [...namesIn([side])].flatMap((name) => {
-    const marks = ownWrites(
-      memberOf(side, name),
-      alike.map((other) => valueIn(other, name)),
-    );
+    const values = alike.map((other) => valueIn(other, name));
+    const marks = ownWrites(memberOf(side, name), values);
     return marks ? [[name, marks]] : [];
   });
   return members.length > 0 ? { ...noMarks, members: Object.fromEntries(members) } : undefined;
@@ -151,15 +149,12 @@ export function joinDocuments(
   return sides;
 }
 
-/** @param held gets the contested values of each revision */
-function choiceOf(
-  members: readonly Member[],
-  dropped: readonly Marks[],
-  held: ReadonlyMap<Holder, unknown[]>,
-): Choice {
-  const choices = liveGroups(members, dropped).map(
-    (group) => [group, choiceInGroup(group, dropped, held)] as const,
-  );
+/** Gets the contested values of each revision. */
+type Contested = ReadonlyMap<Holder, unknown[]>;
+
+function choiceOf(members: readonly Member[], dropped: readonly Marks[], held: Contested): Choice {
+  const groups = liveGroups(members, dropped);
+  const choices = groups.map((group) => [group, choiceInGroup(group, dropped, held)] as const);
   if (choices.length === 1) return choices[0]![1];
   const own = new Map<Holder, Choice>();
   for (const [group, choice] of choices)
@@ -175,11 +170,7 @@ function choiceOf(
   };
 }
 
-function choiceInGroup(
-  { key, marks, members }: Group,
-  dropped: readonly Marks[],
-  held: ReadonlyMap<Holder, unknown[]>,
-): Choice {
+function choiceInGroup({ key, marks, members }: Group, dropped: readonly Marks[], held: Contested): Choice {
   const inner = Array.from(namesIn(members), (name) => {
     const versions = members.map((member) => memberOf(member, name));
     const below = dropped.flatMap((each) => (valueIn(each.members, name) as Marks | undefined) ?? []);

@@ -233,20 +233,15 @@ export function writeMarks(marks: DocumentMarks): string | undefined {
   return text.length > marksLengthMax ? undefined : text;
 }
 
-/** A first revision needs no stored marks. Malformed ones, which any device may send, count as none. */
-export function readMarks(
-  revision: Revision,
-  text: string | undefined,
-  digest: Digest,
-): DocumentMarks | undefined {
-  if (text === undefined) return generationOf(revision) === 1 ? firstMarks(revision, digest) : undefined;
+/** Malformed marks, which any device may send, count as none. */
+export function readMarks(text: string): DocumentMarks | undefined {
   try {
     const marks: unknown = JSON.parse(text);
-    if (areMarks(marks, depthMax)) return marks;
+    return areMarks(marks, depthMax) ? marks : undefined;
   } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
   }
-  return readMarks(revision, undefined, digest);
 }
 
 function areMarks(value: unknown, depthLeft: number): value is DocumentMarks {

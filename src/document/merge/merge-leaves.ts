@@ -198,15 +198,8 @@ function goalsOf(
     const borrowed =
       marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
     const isFlagged = takesFirstText(result.places[0]!);
-    return {
-      leaf,
-      next,
-      borrowed,
-      isFlagged,
-      isBehind,
-      hasNewMarks,
-      spent: others.map((other) => other.leaf),
-    };
+    const spent = others.map((other) => other.leaf);
+    return { leaf, spent, next, borrowed, isFlagged, isBehind, hasNewMarks };
   });
 }
 

@@ -53,7 +53,10 @@ function outlineOf(value: JsonObject, digest: Digest): JsonObject {
 }
 
 export function storedMarks({ digest, marksOf }: History, revision: Revision): DocumentMarks | undefined {
-  return readMarks(revision, marksOf(revision), digest);
+  const text = marksOf(revision);
+  const stored = text === undefined ? undefined : readMarks(text);
+  // A first revision needs no stored marks.
+  return stored ?? (generationOf(revision) === 1 ? firstMarks(revision, digest) : undefined);
 }
 
 /** A revision as the first one that has marks. Undefined when neither its content nor its outline is here. */
@@ -61,14 +64,11 @@ export function asOrigin(history: History, revision: Revision): Marked | undefin
   const { contentOf, digest, graph } = history;
   const content = contentOf(revision);
   const isDeleted = nodeOf(graph, revision)?.deleted;
-  const value = isDeleted
-    ? noMembers
-    : content
-      ? membersOf(content)
-      : storedMarks(history, revision)?.outline;
+  const fields = isDeleted ? noMembers : content && membersOf(content);
+  const value = fields ?? storedMarks(history, revision)?.outline;
   if (!isJsonObject(value)) return undefined;
   const descendsFrom = lineOf(graph, revision, digest);
-  return { value, descendsFrom, isOutline: !content && !isDeleted, marks: firstMarks(revision, digest) };
+  return { value, descendsFrom, isOutline: !fields, marks: firstMarks(revision, digest) };
 }
 
 /**
@@ -122,9 +122,8 @@ export function traced(history: History, revision: Revision, runs?: Runs): Marke
       if (each === revision || forks.has(each)) return undefined;
       continue;
     }
-    const merged = nodeOf(graph, each)!
-      .parents.slice(1)
-      .map((side) => asStored(history, side));
+    const [, ...sides] = nodeOf(graph, each)!.parents;
+    const merged = sides.map((side) => asStored(history, side));
     if (merged.includes(undefined)) return undefined;
     marked = madeFrom([marked, ...merged], [each, own], { digest, runs });
   }
@@ -214,10 +213,8 @@ export function marksOfBrought(history: History, revision: Revision, runs: Runs)
 /** The writes that a deletion settles, if it ends one side of a conflict. */
 function droppedBy(history: History, revision: Revision): Marks | undefined {
   const { digest, graph } = history;
-  const {
-    deleted,
-    parents: [parent],
-  } = nodeOf(graph, revision)!;
+  const { deleted, parents } = nodeOf(graph, revision)!;
+  const [parent] = parents;
   if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
   const others = graph.leaves
     .slice(0, comparedSidesMax)

@@ -73,14 +73,11 @@ function repeatsIn(stretch: Stretch, sides: Sides, doc: Doc): readonly Piece[] {
   if (views.some(({ added }) => added.length === 0 || added.some(({ text }) => text === ''))) return [];
   views.sort((a, b) => a.added[0]!.place - b.added[0]!.place);
   const [first, second] = views as [(typeof views)[0], (typeof views)[0]];
-  const orders = [
-    [first, second],
-    [second, first],
-  ] as const;
   const isSame =
     lettersOf(first.shown) === lettersOf(second.shown) &&
     isCorrection(stretch, [...first.added, ...second.added], () => isReplaced(shared, views, sides, doc));
-  for (const [one, other] of orders) {
+  for (const one of views) {
+    const other = one === first ? second : first;
     // Invariant 1. A side whose letters the other one has partly deleted cannot stand for both.
     if (isSame && one.shown.every(isShown)) return other.added;
     // One side has made the change of the other one, and has then written the old words again.
@@ -165,13 +162,9 @@ function seamsOf(pieces: readonly Piece[], sides: Sides): readonly Seam[] {
     const left = shown[at]!;
     const areOfSides = [left, right].every((piece) => views.some((view) => view.has(piece)));
     if (!areOfSides || neighboursOf(left, 1).includes(right)) return [];
-    const behind = Math.min(
-      ...neighboursOf(left, 1).map((next) => gapOf(next && firstOf(next), beginsWithLetter)),
-    );
-    const before = Math.min(
-      ...neighboursOf(right, 0).map((last) => gapOf(last && lastOf(last), endsWithLetter)),
-    );
-    return { left, right, behind, before };
+    const behind = neighboursOf(left, 1).map((next) => gapOf(next && firstOf(next), beginsWithLetter));
+    const before = neighboursOf(right, 0).map((last) => gapOf(last && lastOf(last), endsWithLetter));
+    return { left, right, behind: Math.min(...behind), before: Math.min(...before) };
   });
 }
 
@@ -203,10 +196,8 @@ function separate(doc: Doc, seam: Seam, digest: Digest): void {
   // An update is a list of authors with their pieces, and then a list of deletions.
   const update = new UpdateEncoderV1();
   for (const number of [1, 1, author, 0]) writeVarUint(update.restEncoder, number);
-  new Item(createID(author, 0), null, origin, null, id, null, null, new ContentString(separator)).write(
-    update,
-    0,
-  );
+  const content = new ContentString(separator);
+  new Item(createID(author, 0), null, origin, null, id, null, null, content).write(update, 0);
   writeVarUint(update.restEncoder, 0);
   applyUpdate(doc, update.toUint8Array());
 }

@@ -68,7 +68,7 @@ export function ancestryOf(
       const body = bodyOf(revision);
       const state = body && openState(body);
       if (revision !== side) {
-        const named = state ? sourcesIn(graph, state) : [];
+        const named = sourcesIn(graph, state);
         sources.push(...named);
         const isKnown = named.every((source) => lineages.get(side)!.has(source));
         hasGap ||= body === undefined;
@@ -119,18 +119,15 @@ function lineageWithSources(
   revision: Revision,
   body: JsonObject | undefined,
 ): ReadonlySet<Revision> {
-  const state = body && openState(body);
-  const known = new Set([revision, ...(state ? sourcesIn(graph, state) : [])]);
+  const known = new Set([revision, ...sourcesIn(graph, body && openState(body))]);
   for (const each of known) for (const parent of nodeOf(graph, each)?.parents ?? []) known.add(parent);
   return known;
 }
 
 /** A state outlasts the revisions that were stemmed. */
-function sourcesIn({ nodes }: RevisionGraph, state: Doc): readonly Revision[] {
-  const oldest = nodes.at(-1);
-  return sourcesOf(state).filter(
-    (source) => !oldest || generationOf(source) >= generationOf(oldest.revision),
-  );
+function sourcesIn({ nodes }: RevisionGraph, state: Doc | undefined): readonly Revision[] {
+  const oldest = nodes.length > 0 ? generationOf(nodes.at(-1)!.revision) : 0;
+  return state ? sourcesOf(state).filter((source) => generationOf(source) >= oldest) : [];
 }
 
 /** The sides to merge, in the order to try them. Three sides have no one ancestor when two of them share more than the third. */

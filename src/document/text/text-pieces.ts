@@ -87,10 +87,8 @@ export function insertAtPlaces(doc: Doc, insertions: readonly Insertion[]): void
       while (right?.deleted) [left, right] = [right, right.right];
       const id = createID(doc.clientID, getState(doc.store, doc.clientID));
       const content = new ContentString(insert);
-      new Item(id, left, left?.lastId ?? null, right, right?.id ?? null, text, null, content).integrate(
-        transaction,
-        0,
-      );
+      const item = new Item(id, left, left?.lastId ?? null, right, right?.id ?? null, text, null, content);
+      item.integrate(transaction, 0);
     }
     // The places that Yjs remembers have moved.
     text._searchMarker?.splice(0);

@@ -45,15 +45,11 @@ export function noteGuess(doc: Doc, known: Snapshot, digest: Digest): void {
 /** Where two states have written the same note, their join deletes one of the two. That is no guess. */
 function deletesLetters({ store }: Doc, { ds }: Snapshot): boolean {
   const isNote = (piece: object) => 'parentSub' in piece && piece.parentSub !== null;
-  return [...ds.clients.keys()].some((author) =>
-    store.clients.get(author)?.some((piece) => !isNote(piece) && overlaps(piece, ds)),
-  );
-}
-
-function overlaps({ id, length }: Pick<Item, 'id' | 'length'>, ds: Snapshot['ds']): boolean {
-  return ds.clients
-    .get(id.client)!
-    .some(({ clock, len }) => clock < id.clock + length && id.clock < clock + len);
+  return [...ds.clients].some(([author, ranges]) => {
+    const overlaps = ({ id, length }: Pick<Item, 'id' | 'length'>) =>
+      ranges.some(({ clock, len }) => clock < id.clock + length && id.clock < clock + len);
+    return store.clients.get(author)?.some((piece) => !isNote(piece) && overlaps(piece));
+  });
 }
 
 export function guessesOf(doc: Doc): ReadonlySet<string> {

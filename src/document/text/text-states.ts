@@ -35,10 +35,8 @@ export function editsOfAll(states: readonly Snapshot[]): Snapshot {
   for (const { sv } of states)
     for (const [client, clock] of sv) clocks.set(client, Math.max(clock, clocks.get(client) ?? 0));
   // Yjs may change the ranges that it merges, so it gets copies.
-  return createSnapshot(
-    mergeDeleteSets(states.map(({ ds }) => deletionsBeyond(ds, createDeleteSet()))),
-    clocks,
-  );
+  const copies = states.map(({ ds }) => deletionsBeyond(ds, createDeleteSet()));
+  return createSnapshot(mergeDeleteSets(copies), clocks);
 }
 
 /** The authors and deletions by which a state is ahead of the known one. Undefined when there are none. */

@@ -97,11 +97,7 @@ function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | unde
     }
   }
   // Lines that two sides add at one place have no right order.
-  const lines = (text?: string) =>
-    text &&
-    linesOf(text)
-      .map((line) => line.trim())
-      .sort()
-      .join('\n');
+  const trimmed = (text: string) => linesOf(text).map((line) => line.trim());
+  const lines = (text?: string) => text && trimmed(text).sort().join('\n');
   return isFound && lines(sharedText(doc)) !== lines(merge());
 }

@@ -109,13 +109,10 @@ function linesWithSameWord(before: readonly string[], after: readonly string[]) 
   if (before.length === 1 && after.length === 1)
     return shareWord(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
   const [one, other] = [before.map(firstWords), after.map(firstWords)];
-  const [fromLines, toLines] = [one, other].map((lines) =>
-    lines.flatMap((words, line) => words.map(() => line)),
-  );
-  return anchorsOf(one.flat(), other.flat()).map(({ from, to }) => ({
-    from: fromLines![from]!,
-    to: toLines![to]!,
-  }));
+  const lineOfEachWord = (lines: typeof one) => lines.flatMap((words, line) => words.map(() => line));
+  const [fromLines, toLines] = [lineOfEachWord(one), lineOfEachWord(other)];
+  const anchors = anchorsOf(one.flat(), other.flat());
+  return anchors.map(({ from, to }) => ({ from: fromLines[from]!, to: toLines[to]! }));
 }
 
 function firstWords(text: string): readonly string[] {
