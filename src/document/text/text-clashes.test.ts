@@ -1,25 +1,21 @@
 import { expect, it } from 'vitest';
-import { applyUpdate, encodeStateAsUpdate, snapshot } from 'yjs';
+import { snapshot, type Text } from 'yjs';
 import { digest128 } from '../../runtime/digest.ts';
 import { mendJoin } from './joined-text.ts';
-import { emptyText, sharedText } from './live-text.ts';
+import { addEdits, copyOf, emptyText, sharedText } from './live-text.ts';
 import { clashesOf } from './text-clashes.ts';
 
 /** Two people change the text apart, and then meet. */
-function meet(
-  before: string,
-  ...changes: readonly ((text: ReturnType<ReturnType<typeof emptyText>['getText']>) => void)[]
-) {
+function meet(before: string, ...changes: readonly ((text: Text) => void)[]) {
   const begun = emptyText();
   begun.getText('text').insert(0, before);
   const sides = changes.map((change) => {
-    const doc = emptyText();
-    applyUpdate(doc, encodeStateAsUpdate(begun));
+    const doc = copyOf(begun);
     change(doc.getText('text'));
     return doc;
   });
   const merged = emptyText();
-  for (const side of sides) applyUpdate(merged, encodeStateAsUpdate(side));
+  for (const side of sides) addEdits(merged, side);
   const states = [snapshot(sides[0]!), snapshot(sides[1]!)] as const;
   mendJoin(merged, states, digest128);
   mendJoin(merged, states, digest128);

@@ -1,6 +1,8 @@
+/** `all()` against a stand-in for a node, whose answer breaks or has a damaged document. */
+
 import { expect, it } from 'vitest';
-import { connect } from './client.ts';
-import type { ListOptions } from './shapes.ts';
+import { connect } from '../../src/client/client.ts';
+import type { ListOptions } from '../../src/client/shapes.ts';
 
 interface Faults {
   /** The first answer ends behind so many rows. */
@@ -10,7 +12,7 @@ interface Faults {
 
 const ids = ['A', 'B', '_design/x', 'c', 'd', 'e'];
 
-/** Lists a database at a stand-in for a node. @param found gets the ids, also those before a failure */
+/** @param found gets the ids, also those before a failure */
 async function list(options: ListOptions, { breaksAfter, damaged }: Faults, found: string[] = []) {
   let requests = 0;
   const fetch = async (url: unknown) => {
