@@ -6,7 +6,7 @@ import type { ListOptions } from '../../src/client/shapes.ts';
 
 interface Faults {
   /** The first answer ends behind so many rows. */
-  readonly breaksAfter?: number;
+  readonly breaksAfter?: number | undefined;
   readonly damaged?: string;
 }
 
