@@ -1,4 +1,4 @@
-/** Settles conflicts by a rule, with the steps of src/database/conflicts/conflict-settler.ts: it gives the revisions that end a conflict. */
+/** Settles conflicts by a rule, with the steps of src/database/conflicts/background-resolver.ts: it gives the revisions that end a conflict. */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { addRevision, isInConflict, nodeOf } from '../../src/document/graph/revision-graph.ts';

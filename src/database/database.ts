@@ -2,7 +2,6 @@
 
 import { limits } from '../config/config.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import type { ResolverRule } from '../document/merge/resolve.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { failure, noDatabase, type TercetError } from '../errors/errors.ts';
 import { type Chapter, chapterAt, isWithin } from '../replication/chapters.ts';
@@ -18,21 +17,20 @@ import type { CommitOptions } from '../store/store.ts';
 import { proposedByEdit, proposedByReplication } from './admission/proposals.ts';
 import { type Room, SizeLimit } from './admission/size-limit.ts';
 import { readDesigns, Validation } from './admission/validation.ts';
+import { BackgroundResolver } from './conflicts/background-resolver.ts';
 import {
   type ConflictsPage,
   type ConflictsQuery,
   listConflicts,
   notListedYet,
 } from './conflicts/conflict-list.ts';
-import { ConflictSettler } from './conflicts/conflict-settler.ts';
+import { ConflictRules } from './conflicts/conflict-policy.ts';
 import {
   type ExplainedConflict,
   explainConflict,
   type ShownConflict,
   showConflict,
 } from './conflicts/explained-conflict.ts';
-import { ruleInForce } from './conflicts/rule-in-force.ts';
-import { SiblingSettler } from './conflicts/sibling-settler.ts';
 import type { DatabaseContext } from './context.ts';
 import {
   type ComingCommit,
@@ -132,18 +130,15 @@ export class Database {
   readonly #otherFeeds: OtherFeeds | undefined;
   readonly #chapters: FeedChapters;
   readonly #stamping: TurnContext['stamping'];
-  readonly #isSingleLeader: boolean;
+  readonly #conflictRules: ConflictRules;
   readonly #validation: Validation;
   /** Most databases never need these parts, so each is made at its first use. */
   #blobs: Blobs | undefined;
   #mending: Mending | undefined;
   #size: SizeLimit | undefined;
-  #settler: ConflictSettler | undefined;
-  #siblings: SiblingSettler | undefined;
+  #resolver: BackgroundResolver | undefined;
   #knownPast: FeedPast | undefined;
   #knownLogChapters: LogChapters | undefined;
-  /** The rule in force and the count of {@link designChanges} when all stored conflicts were last given to the rule. */
-  #appliedRule: { readonly rule: ResolverRule | undefined; readonly designChanges: number } | undefined;
   /** How far feeds are copied from a region or into one, by their incarnations. */
   #copied: Map<string, Position & { readonly entry: number }> | undefined;
   /** The turn that is on its way to the disk. */
@@ -177,7 +172,11 @@ export class Database {
     this.#chapters = new FeedChapters(context);
     this.gate = new Gate(context.clock);
     const { clock, node } = context;
-    this.#isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
+    this.#conflictRules = new ConflictRules(
+      context,
+      () => this.#applySettings,
+      () => this.hasValidation,
+    );
     this.#stamping = { node, nowMs: () => clock.now() };
     this.#counters = counters;
     this.#buckets = buckets;
@@ -853,19 +852,12 @@ export class Database {
 
   /** Whether a rule merges the conflicts, so that revisions have marks; see storage/stored-marks.ts. */
   get keepsMarks(): boolean {
-    return this.#rule() === 'merge' || this.#counters.hasMarks === true;
+    return this.#conflictRules.needsFieldVersions || this.#counters.hasMarks === true;
   }
 
   /** Whether a rule settles the conflicts. */
   get hasRule(): boolean {
-    const rule = this.#rule();
-    return rule === 'merge' || rule === 'last-write-wins';
-  }
-
-  /** The rule `text` counts as `merge`. */
-  #rule() {
-    if (this.#isSingleLeader) return undefined;
-    return this.#context.leaderless?.resolver() ?? this.#applySettings.resolver;
+    return this.#conflictRules.chosen?.forgetsBranches === true;
   }
 
   async setResolver(resolver: ConflictResolver): Promise<void> {
@@ -874,8 +866,7 @@ export class Database {
 
   /** Resolves when the rule has been applied to all conflicts that existed at the call. */
   async conflictsSettled(): Promise<void> {
-    await this.#settler?.idle();
-    await this.#siblings?.idle();
+    await this.#resolver?.idle();
   }
 
   /** Makes every replica compact, each after all earlier writes. */
@@ -944,7 +935,7 @@ export class Database {
    */
   async retire(reason?: TercetError): Promise<void> {
     this.#gone ??= reason ?? noDatabase();
-    const settling = (this.#settler ?? this.#siblings)?.close();
+    const settling = this.#resolver?.close();
     this.#commits.end(this.#gone);
     this.gate.end(this.#gone);
     const uploads = this.#blobs?.retire(this.#gone);
@@ -1011,9 +1002,7 @@ export class Database {
     const counters = this.#counters;
     const leaderless = this.leaderless?.begin(counters.leaderless);
     const lost = this.#mending?.lost ?? noneLost;
-    // Stamps make the entries of a single-leader database's log longer, and only its rule needs them.
-    const stamping =
-      this.#isSingleLeader && this.resolver() !== 'last-write-wins' ? undefined : this.#stamping;
+    const stamping = this.#conflictRules.needsStamps ? this.#stamping : undefined;
     const validation = this.#validation.functions;
     return new Turn({
       store,
@@ -1028,57 +1017,25 @@ export class Database {
       forgetsBranches: this.hasRule && this.#context.isLogged !== true,
       lost,
       validation,
-      rule: (areFunctionsKnown) => this.#ruleInForce(areFunctionsKnown),
+      conflictRules: this.#conflictRules,
     });
   }
 
   async #commit(result: TurnResult, options: CommitOptions): Promise<void> {
     if (result.operations.length === 0) return;
     await this.#commitNews(result, options);
-    for (const id of this.#gone === undefined ? (result.putOff ?? []) : []) this.#siblingSettler().add(id);
-    if (result.hasListed === true) this.#settler?.expectMore();
-    this.settleConflicts();
-  }
-
-  #siblingSettler(): SiblingSettler {
-    this.#siblings ??= new SiblingSettler(this, this.#context);
-    return this.#siblings;
+    this.#backgroundResolver()?.update(result);
   }
 
   /** Applies the rule for conflicts in the background, if there is one. */
   settleConflicts(): void {
-    if (this.#gone !== undefined) return;
-    const rule = this.hasConflictList ? this.#ruleInForce() : undefined;
-    // A turn that writes a design document merges nothing, even if that document has no function.
-    const isAnew =
-      rule !== this.#appliedRule?.rule || this.#designChanges !== this.#appliedRule?.designChanges;
-    if (isAnew) {
-      this.#appliedRule = { rule, designChanges: this.#designChanges };
-      this.#settler?.beginAnew();
-    }
-    if (rule === undefined) return;
-    if (this.leaderless !== undefined) {
-      if (isAnew && this.#counters.openConflicts !== 0) this.#siblingSettler().addListed();
-      return;
-    }
-    this.#settler ??= new ConflictSettler(this.#context, {
-      rework: (id, work) =>
-        this.gate.pass(() => this.#writes.rework?.(id, work) ?? this.submitPastGate(work)),
-      settings: () => this.#rules,
-      maySettle: () => this.hasConflictList && this.#writes.decidesHere?.() !== false,
-      rule: () => this.#ruleInForce(),
-    });
-    if (this.#counters.openConflicts !== 0 || this.#settler.mayHaveContested) this.#settler.wake();
+    this.#backgroundResolver()?.update();
   }
 
-  #ruleInForce(areFunctionsKnown = true): ResolverRule | undefined {
-    const { isBootstrapping, leaderless } = this.#context;
-    return ruleInForce({
-      chosen: leaderless?.resolver() ?? this.resolver(),
-      isSingleLeader: this.#isSingleLeader,
-      mayHaveValidation: () =>
-        !areFunctionsKnown || this.hasValidation || isBootstrapping?.(this.name) === true,
-    });
+  #backgroundResolver(): BackgroundResolver | undefined {
+    if (this.#gone !== undefined || this.#conflictRules.chosen === undefined) return this.#resolver;
+    this.#resolver ??= new BackgroundResolver(this.#context, this, this.#conflictRules, this.#writes);
+    return this.#resolver;
   }
 
   async #commitNews(result: TurnResult, options: CommitOptions): Promise<void> {

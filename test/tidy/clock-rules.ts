@@ -24,7 +24,7 @@ const exceptions: readonly Exception[] = [
     uses: {
       'src/runtime/time-slices.ts': ['performance'],
       'src/collaborate/open-text.ts': ['performance'],
-      'src/database/conflicts/conflict-settler.ts': ['performance'],
+      'src/database/conflicts/background-resolver.ts': ['performance'],
       'src/indexes/thread/batch-indexing.ts': ['performance'],
       'src/indexes/thread/index-work.ts': ['performance'],
       'src/indexes/thread/query-pages.ts': ['performance'],

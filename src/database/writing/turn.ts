@@ -10,7 +10,6 @@
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
 import { mayHaveMoreLeaves, treeLeaves } from '../../document/graph/tree-projection.ts';
-import type { ResolverRule } from '../../document/merge/resolve.ts';
 import {
   type Author,
   beforeAllStamps,
@@ -25,6 +24,7 @@ import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds, keyName } from '../../store/keys.ts';
 import type { Operation, Store } from '../../store/store.ts';
 import { conflictKey, listed } from '../conflicts/conflict-list.ts';
+import type { ConflictPolicy, ConflictRules } from '../conflicts/conflict-policy.ts';
 import { LogChapters } from '../feed/log-chapters.ts';
 import { readVanished, withVanished } from '../feed/vanished.ts';
 import { TurnGraves } from '../leaderless/graves.ts';
@@ -124,8 +124,8 @@ export interface TurnContext {
   readonly lost?: ReadonlyMap<string, LostDocument>;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
-  /** See {@link Turn.rule}. */
-  readonly rule?: (areFunctionsKnown: boolean) => ResolverRule | undefined;
+  /** See {@link Turn.policy}. */
+  readonly conflictRules?: ConflictRules;
 }
 
 /** A document that the disk damaged; see mending.ts. */
@@ -305,9 +305,9 @@ export class Turn {
     return passed === this.#context.validation && this.#areFunctionsKnown;
   }
 
-  /** The rule by which this turn may resolve conflicts from now on; see rule-in-force.ts. */
-  get rule(): ResolverRule | undefined {
-    return this.#context.rule?.(this.#areFunctionsKnown);
+  /** How this turn may resolve conflicts from now on. Undefined: they stay. */
+  get policy(): ConflictPolicy | undefined {
+    return this.#context.conflictRules?.inForce(this.#areFunctionsKnown);
   }
 
   /** Records that a design document is about to change, so the functions that will decide are not known yet. */
@@ -406,7 +406,9 @@ export class Turn {
     const head = this.head(id);
     if (head === undefined || this.#heads.has(id)) return;
     const key = conflictKey(this.#context.keys, head);
-    if (key !== undefined) this.add({ kind: 'put', key, value: listed });
+    if (key === undefined) return;
+    this.add({ kind: 'put', key, value: listed });
+    this.#hasListed = true;
   }
 
   /** Adds an operation that is not about a document: for local documents, settings, purge records. */

@@ -14,7 +14,7 @@ import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { ConflictResolver } from '../settings.ts';
-import { ConflictSettler } from './conflict-settler.ts';
+import { BackgroundResolver } from './background-resolver.ts';
 
 async function openNode(name: string, resolver: ConflictResolver): Promise<Database> {
   const database = await (await openTestDatabases(undefined, undefined, undefined, name)).create('notes');
@@ -170,7 +170,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.setResolver('last-write-wins');
     await database.insert([root]);
     await database.edit([deletion]);
-    const looking = vi.spyOn(ConflictSettler.prototype, 'wake').mockReturnValue();
+    const looking = vi.spyOn(BackgroundResolver.prototype, 'wake').mockReturnValue();
     await database.insert([earlyEdit]);
     expect(await outcome(database)).toBe('found');
     looking.mockRestore();
@@ -204,7 +204,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.edit([deletion]);
     await database.insert([stamped(earlyEdit, 2 ** 47)]);
     await database.conflictsSettled();
-    const looking = vi.spyOn(ConflictSettler.prototype, 'wake');
+    const looking = vi.spyOn(BackgroundResolver.prototype, 'wake');
     await database.edit([edit('other', {})]);
     expect(looking).not.toHaveBeenCalled();
   });

@@ -1,0 +1,91 @@
+/**
+ * Decides whether, where and by which rule a replica resolves conflicts, under every strategy. The database asks here for each batch
+ * of writes, and both places that resolve follow the answer: the write that makes the conflict (siblings.ts), and the work in the
+ * background (background-resolver.ts). Their budgets then decide whether a merge is made in place or in a thread.
+ */
+
+import type { StrategyName } from '../../config/strategies.ts';
+import type { ResolverRule } from '../../document/merge/resolve.ts';
+import type { DatabaseContext } from '../context.ts';
+import { type DatabaseSettings, resolverIn } from '../settings.ts';
+
+export interface ConflictPolicy {
+  readonly rule: ResolverRule;
+  /**
+   * The writes that resolve a conflict in their own batch, if the batch can afford it. With `all`, the background gets only the
+   * documents that a batch has put off. Otherwise it looks at every document that comes on a list of conflicts.
+   */
+  readonly inWrite: 'all' | 'arrivals' | 'none';
+  /**
+   * True: one revision has all sides as its parents. False: sides are resolved some at a time, and a side that adds nothing gets a
+   * tombstone. The ids of the revisions depend on this, so all releases must agree on it.
+   */
+  readonly joinsAllSides: boolean;
+  /** Whether old merged branches are forgotten; see document/graph/old-branches.ts. */
+  readonly forgetsBranches: boolean;
+}
+
+/** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
+const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
+  'single-leader': [
+    { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: false },
+  ],
+  'multi-leader': [
+    { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
+    { rule: 'merge', inWrite: 'arrivals', joinsAllSides: false, forgetsBranches: true },
+    // Texts take too long for a write.
+    { rule: 'text', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
+  ],
+  leaderless: [
+    { rule: 'last-write-wins', inWrite: 'all', joinsAllSides: true, forgetsBranches: true },
+    { rule: 'merge', inWrite: 'all', joinsAllSides: true, forgetsBranches: true },
+  ],
+};
+
+/** Reads the policy of one replica from its present settings. */
+export class ConflictRules {
+  readonly #context: DatabaseContext;
+  readonly #settings: () => DatabaseSettings;
+  readonly #hasValidation: () => boolean;
+  readonly #strategy: StrategyName;
+
+  constructor(context: DatabaseContext, settings: () => DatabaseSettings, hasValidation: () => boolean) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#hasValidation = hasValidation;
+    const isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
+    this.#strategy = context.leaderless ? 'leaderless' : isSingleLeader ? 'single-leader' : 'multi-leader';
+  }
+
+  /** The policy that the settings name, also while it is not in force. */
+  get chosen(): ConflictPolicy | undefined {
+    const named = this.#context.leaderless?.resolver() ?? resolverIn(this.#settings());
+    return policies[this.#strategy].find(({ rule }) => rule === named);
+  }
+
+  /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-marks.ts. */
+  get needsFieldVersions(): boolean {
+    const rule = this.chosen?.rule;
+    return rule === 'merge' || rule === 'text';
+  }
+
+  /** Stamps make the entries of a single-leader database's log longer, and only its rule needs them. */
+  get needsStamps(): boolean {
+    return this.#strategy !== 'single-leader' || this.chosen !== undefined;
+  }
+
+  /**
+   * The policy at this moment. Undefined: conflicts stay.
+   *
+   * A merge says what no side said, and has no author whom a validation function could judge. `{a:1, b:0}` and `{a:0, b:1}` may each
+   * pass a function that forbids `{a:1, b:1}`. So the conflict stays wherever a function decides on writes, or may do so: a replica
+   * that bootstraps may still lack it. Last-write-wins only chooses a side, and that side has passed.
+   * @param areFunctionsKnown false while a design document is on its way to the disk
+   */
+  inForce(areFunctionsKnown = true): ConflictPolicy | undefined {
+    const { chosen } = this;
+    if (chosen === undefined || chosen.rule === 'last-write-wins') return chosen;
+    const { isBootstrapping, name } = this.#context;
+    return !areFunctionsKnown || this.#hasValidation() || isBootstrapping?.(name) ? undefined : chosen;
+  }
+}

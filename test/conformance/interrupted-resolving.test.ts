@@ -1,0 +1,50 @@
+/** A conflict that a rule can resolve does not wait for the next write, whatever has kept the node from resolving it. */
+
+import { expect, it } from 'vitest';
+import { Databases, type RouteWrites } from '../../src/database/databases.ts';
+import { digest128 } from '../../src/runtime/digest.ts';
+import { systemRandom } from '../../src/runtime/system-random.ts';
+import { DatabaseKeys } from '../../src/store/keys.ts';
+import { createMemoryStore } from '../../src/store/memory-store.ts';
+import { arrival } from '../support/memory-database.ts';
+import { TestClock } from '../support/test-clock.ts';
+
+const retryMs = 10_000;
+
+function sidesOf(id: string) {
+  return ['a', 'b'].map((digit, ms) => ({
+    ...arrival(id, 1, [digit.repeat(32)], { digit }),
+    stamp: { ms, counter: 0, node: 'n9' },
+  }));
+}
+
+/** A multi-leader database with these documents in conflict, and no rule yet. */
+async function openNotes(ids: readonly string[], routeWrites?: RouteWrites) {
+  const [store, clock] = [createMemoryStore(), new TestClock()];
+  const failures = new Set<string>();
+  const databases = await new Databases({
+    ...{ store, clock, digest: digest128, random: systemRandom, node: 'n1' },
+    onBackgroundFailure: (work) => failures.add(work),
+  }).open(routeWrites);
+  const notes = await databases.create('notes', {
+    incarnation: 'f00',
+    replication: { strategy: 'multi-leader' },
+  });
+  await notes.insert(ids.flatMap(sidesOf));
+  return { clock, failures, keys: new DatabaseKeys(databases.numberOf('notes')), notes, store };
+}
+
+it('resolves the other conflicts while the disk has lost a side of one, and that one after its repair', async () => {
+  const { clock, failures, keys, notes, store } = await openNotes(['damaged', 'sound']);
+  const key = keys.body('damaged', sidesOf('damaged')[0]!.revision);
+  const value = store.get(key)!;
+  store.spoil(key);
+  await notes.setResolver('last-write-wins');
+  await notes.conflictsSettled();
+  expect((await notes.conflicts({ limit: 9 })).rows).toMatchObject([{ id: 'damaged' }]);
+  expect([...failures]).toEqual(['resolving the conflict of "damaged" of notes']);
+  await store.commit([{ kind: 'put', key, value }]);
+  clock.jump(retryMs);
+  await notes.conflictsSettled();
+  expect(notes.openConflicts()).toBe(0);
+});
