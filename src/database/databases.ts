@@ -166,10 +166,9 @@ export class Databases {
     this.#bootstraps = isBootstrapping;
   }
 
-  /** Begins the merges that a template or a bootstrap has held up, where they are due now. */
+  /** Begins the merges that have waited for a template, a bootstrap or the leadership of this node. */
   settleConflicts(): void {
-    for (const database of this.#open.values())
-      if (database.openConflicts() !== 0) database.settleConflicts();
+    for (const database of this.#open.values()) database.settleConflicts();
   }
 
   /** @throws TercetError not_found */

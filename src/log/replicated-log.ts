@@ -157,6 +157,10 @@ export class ReplicatedLog {
       await source.close();
     };
     this.#opened = { group, source, forwarded, close };
+    // Only a leader resolves conflicts. Without this, those that it finds would wait for the next write.
+    const resolveIfLeading = () => this.commands.isLeading && databases.settleConflicts();
+    group.onChange(resolveIfLeading);
+    resolveIfLeading();
     return group;
   }
 

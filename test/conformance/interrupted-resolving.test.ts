@@ -1,13 +1,21 @@
 /** A conflict that a rule can resolve does not wait for the next write, whatever has kept the node from resolving it. */
 
-import { expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { Databases, type RouteWrites } from '../../src/database/databases.ts';
+import { LoggedWrites } from '../../src/log/writes/logged-writes.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { DatabaseKeys } from '../../src/store/keys.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
 import { arrival } from '../support/memory-database.ts';
+import { until } from '../support/peer-nodes.ts';
+import { closeClusterNodes, leaderAmong, startClusterNode } from '../support/single-leader-nodes.ts';
 import { TestClock } from '../support/test-clock.ts';
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await closeClusterNodes();
+});
 
 const retryMs = 10_000;
 
@@ -33,6 +41,28 @@ async function openNotes(ids: readonly string[], routeWrites?: RouteWrites) {
   await notes.insert(ids.flatMap(sidesOf));
   return { clock, failures, keys: new DatabaseKeys(databases.numberOf('notes')), notes, store };
 }
+
+it('resolves the conflicts of a single-leader database that a new leader finds', async () => {
+  const names = ['n1', 'n2', 'n3'];
+  const nodes = await Promise.all(names.map((name) => startClusterNode(name, names)));
+  const first = await leaderAmong(nodes);
+  const others = nodes.filter((node) => node !== first);
+  await first.cluster.createDatabase('ledger', {
+    strategy: 'single-leader',
+    ack: { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 5_000 },
+  });
+  const ledger = first.databases.get('ledger');
+  await ledger.setResolver('last-write-wins');
+  const conflicts = () => others.map(({ databases }) => databases.get('ledger').openConflicts());
+  // The first leader stops before it has resolved anything.
+  const stalled = vi.spyOn(LoggedWrites.prototype, 'rework').mockResolvedValue();
+  await ledger.insert(sidesOf('sum'));
+  await until(() => expect([ledger.openConflicts(), ...conflicts()]).toEqual([1, 1, 1]));
+  await ledger.conflictsSettled();
+  stalled.mockRestore();
+  await first.close();
+  await until(() => expect(conflicts()).toEqual([0, 0]));
+});
 
 it('resolves the other conflicts while the disk has lost a side of one, and that one after its repair', async () => {
   const { clock, failures, keys, notes, store } = await openNotes(['damaged', 'sound']);

@@ -71,7 +71,6 @@ export class Region implements RegionServices {
   readonly #replicated: ReplicatedLog;
   readonly #standings: Standings;
   readonly #listeners = new Set<() => void>();
-  #leads = false;
   readonly #links: RegionLinks;
   #parts: ClusterParts | undefined;
   #membership: Membership | undefined;
@@ -543,11 +542,6 @@ export class Region implements RegionServices {
   #changed(): void {
     this.#place = this.#findPlace();
     this.#hasHeardAll = ![...this.others().values()].includes(undefined);
-    const leads = this.id() !== undefined && this.#isPulling;
-    // Only a leader applies rules. Without this, the conflicts that it finds would wait for the next write.
-    const { databases } = this.#context;
-    if (leads && !this.#leads) for (const name of databases.names()) databases.get(name).settleConflicts();
-    this.#leads = leads;
     for (const listener of [...this.#listeners]) listener();
   }
 }
