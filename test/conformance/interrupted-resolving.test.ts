@@ -78,3 +78,30 @@ it('resolves the other conflicts while the disk has lost a side of one, and that
   await notes.conflictsSettled();
   expect(notes.openConflicts()).toBe(0);
 });
+
+it('merges a conflict that had to wait for the write of a design document which was then refused', async () => {
+  let isDesignLocked = true;
+  const { clock, notes } = await openNotes([], (database, _, local) =>
+    Object.assign(local, {
+      // A log does this while it checks the write of a design document.
+      rework: (_id, work) =>
+        database.submit((turn) => {
+          if (isDesignLocked) turn.expectOtherFunctions();
+          work(turn);
+        }),
+    } satisfies Partial<typeof local>),
+  );
+  const [root, left, right] = ['0', 'a', 'b'].map((digit) => digit.repeat(32)) as [string, string, string];
+  await notes.insert([
+    arrival('plan', 1, [root]),
+    arrival('plan', 2, [left, root], { left: 1 }),
+    arrival('plan', 2, [right, root], { right: 1 }),
+  ]);
+  await notes.setResolver('merge');
+  await notes.conflictsSettled();
+  expect(notes.openConflicts()).toBe(1);
+  isDesignLocked = false;
+  clock.jump(retryMs);
+  await notes.conflictsSettled();
+  expect(notes.openConflicts()).toBe(0);
+});

@@ -249,6 +249,8 @@ export class BackgroundResolver extends BackgroundTask {
     let result: Result | undefined;
     const inBatch = (turn: Turn) => {
       const head = turn.policy === pass.policy ? turn.head(id) : undefined;
+      // The write of a design document forbids merges. If it is refused, no commit and no new pass follow.
+      if (turn.policy !== pass.policy) this.#deferred.add(id);
       result = head && work(turn, head);
     };
     const database = this.#database;
