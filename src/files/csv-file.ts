@@ -1,6 +1,6 @@
 /** Reads a table as people save it. Its first rows tell the delimiter, the header, the decimal mark and the types of the columns. */
 
-import { documentWith, valueAt, writeFieldPath } from '../document/json/field-paths.ts';
+import { documentWith, type PathValue, valueAt, writeFieldPath } from '../document/json/field-paths.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { peek } from './chunks.ts';
@@ -25,8 +25,6 @@ export interface CsvLayout {
   readonly header: number | undefined;
   readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
 }
-
-type Member = readonly [path: readonly string[], value: unknown];
 
 const delimiters = [',', ';', '\t', '|'];
 /** Excel reads the delimiter from such a first line. */
@@ -83,9 +81,6 @@ export async function readCsv(
 function recordReader(layout: CsvLayout, options: ReadOptions) {
   const { columns, decimal } = layout;
   const paths = pathsOf(columns.map(({ name }) => name));
-  const isFlat = paths.every(({ length }) => length === 1);
-  const objectOf = (members: readonly Member[]) =>
-    isFlat ? Object.fromEntries(members.map(([[name], one]) => [name, one])) : documentWith(members);
   // An export has the ids, and points in its numbers. Other files must be able to mend the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
   const told = new Set<string | RegExp>();
@@ -99,7 +94,7 @@ function recordReader(layout: CsvLayout, options: ReadOptions) {
       told.add(sumLabel);
       yield note(line, 'The row may be a sum of other rows. It becomes a document too.');
     }
-    const members: Member[] = [];
+    const members: PathValue[] = [];
     for (const [at, { name, type }] of columns.entries()) {
       const cell = cells[at] ?? '';
       if (!isFilled(cell)) continue;
@@ -118,14 +113,20 @@ function recordReader(layout: CsvLayout, options: ReadOptions) {
     }
     // Another run may give a column another type, because of an option or a mended row. The row must keep its id then.
     const identity = () =>
-      objectOf(
+      documentWith(
         members.map(([path, one]) => [
           path,
           typeof one === 'string' ? cellValue(one, typeOf([one], decimal), decimal) : one,
         ]),
       );
     const over = (stored: JsonObject) => documentWith(membersOver(stored, cells, paths, layout, options));
-    yield { kind: 'value', line, value: objectOf(members), identity, over: mayBeExport ? over : undefined };
+    yield {
+      kind: 'value',
+      line,
+      value: documentWith(members),
+      identity,
+      over: mayBeExport ? over : undefined,
+    };
   };
 }
 
@@ -136,7 +137,7 @@ function* membersOver(
   paths: readonly (readonly string[])[],
   { columns, decimal }: CsvLayout,
   options: ReadOptions,
-): Generator<Member> {
+): Generator<PathValue> {
   const filled = new Set(columns.filter((_, at) => isFilled(cells[at] ?? '')).map(({ name }) => name));
   const leaves = new Map(
     leavesOf(stored)

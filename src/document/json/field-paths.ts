@@ -33,27 +33,26 @@ export function valueAt(document: unknown, path: readonly string[]): unknown {
 
 /** The document with only the fields at these paths. Fields that it lacks are left out. */
 export function withFields(document: JsonObject, paths: readonly (readonly string[])[]): JsonObject {
-  let selected: JsonObject = {};
-  for (const path of paths) {
-    const value = valueAt(document, path);
-    if (value !== undefined) selected = withValue(selected, path, value);
+  const members = paths.map((path) => [path, valueAt(document, path)] as const);
+  return documentWith(members.filter(([, value]) => value !== undefined));
+}
+
+export type PathValue = readonly [path: readonly string[], value: unknown];
+
+/** A document with these values at these paths. `fromEntries` makes the fields, so that `__proto__` is like any other. */
+export function documentWith(members: Iterable<PathValue>): JsonObject {
+  const values = new Map<string, unknown>();
+  const nested = new Map<string, PathValue[]>();
+  for (const [[name = '', ...below], value] of members) {
+    // A path below an earlier value adds to that value, and a value replaces all that was below its path.
+    values.set(name, below.length === 0 ? value : values.get(name));
+    if (below.length === 0) nested.delete(name);
+    else (nested.get(name) ?? nested.set(name, []).get(name)!).push([below, value]);
   }
-  return selected;
-}
-
-/** A document with these values at these paths. */
-export function documentWith(
-  members: Iterable<readonly [path: readonly string[], value: unknown]>,
-): JsonObject {
-  let document: JsonObject = {};
-  for (const [path, value] of members) document = withValue(document, path, value);
-  return document;
-}
-
-/** `fromEntries` makes the members, so that one called `__proto__` is like any other. */
-function withValue(object: JsonObject, [name = '', ...below]: readonly string[], value: unknown): JsonObject {
-  const present = Object.hasOwn(object, name) ? object[name] : undefined;
-  const inner = isJsonObject(present) ? present : {};
-  const member = below.length === 0 ? value : withValue(inner, below, value);
-  return Object.fromEntries(new Map(Object.entries(object)).set(name, member));
+  for (const [name, inner] of nested) {
+    const earlier = values.get(name);
+    const kept = isJsonObject(earlier) ? Object.entries(earlier) : [];
+    values.set(name, documentWith([...kept.map(([field, value]) => [[field], value] as const), ...inner]));
+  }
+  return Object.fromEntries(values);
 }
