@@ -15,7 +15,7 @@ import {
   textIn,
   typeOf,
 } from './csv-cells.ts';
-import { type CsvRecord, csvRecords, type Dialect } from './csv-records.ts';
+import { type CsvRecord, csvLineCount, csvRecords, type Dialect } from './csv-records.ts';
 import { badRow, FileFault, type FileValue, note, type ReadOptions, type Remark, shown } from './rows.ts';
 
 export interface CsvLayout {
@@ -174,8 +174,11 @@ async function dialectOf(head: string, options: ReadOptions): Promise<Dialect> {
   const tried = [];
   for (const delimiter of named === undefined ? delimiters : [named]) {
     const records: CsvRecord[] = [];
+    // A wrong delimiter takes each line of a quoted cell for a row, so a divided row counts once for each of its lines.
     for await (const read of csvRecords([head], { delimiter, isSpaced: false }))
-      if (isRecord(read)) records.push(read);
+      if (isRecord(read))
+        for (let lines = read.cells.length > 1 ? csvLineCount(read.cells) : 1; lines > 0; lines--)
+          records.push(read);
     const divided = records.filter(({ cells }) => cells.length > 1);
     const width = usualWidth(divided);
     const even = divided.filter(({ cells }) => cells.length === width);

@@ -56,7 +56,7 @@ export async function* csvRecords(
 
   function* pass(cells: readonly string[]): Generator<CsvRecord> {
     if (cells.some((cell) => cell.trim() !== '')) yield { kind: 'record', line, cells };
-    for (let lines = cells.reduce((sum, cell) => sum + lineFeedsIn(cell), 1); lines > 0; lines -= 1) {
+    for (let lines = csvLineCount(cells); lines > 0; lines -= 1) {
       text = text.slice(text.indexOf('\n') + 1);
       line += 1;
     }
@@ -78,6 +78,10 @@ export async function* csvRecords(
   // The parser gives no record for a last line of spaces that has no end.
   text += '\n';
   yield* take(true);
+}
+
+export function csvLineCount(cells: readonly string[]): number {
+  return cells.reduce((sum, cell) => sum + lineFeedsIn(cell), 1);
 }
 
 /** The records before the first failure, and the code of that failure. */

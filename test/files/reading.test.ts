@@ -205,6 +205,8 @@ it.each<[string, string | Uint8Array, ReadOptions, readonly object[], ...RegExp[
   ['a named decimal mark', 'a;b\nx;1.234', { decimal: ',' }, [{ a: 'x', b: 1234 }]],
   ['a mark that another column tells', 'a;b\n0,5;1.234', {}, [{ a: 0.5, b: 1234 }]],
   ['two delimiters', 'a;b,c\nx;y,z', {}, [], /^fault: Both .*\[delimiter/],
+  ['commas in the lines of a cell', 'a;b\nx;"c, d\ne, f\ng, h"', {}, [{ a: 'x', b: 'c, d\ne, f\ng, h' }]],
+  ['a table in a cell', 'a,b\nx,"|c|\n|-|\n|d|\n|e|"', {}, [{ a: 'x', b: '|c|\n|-|\n|d|\n|e|' }]],
   ['no header', 'x,1\ny,2', {}, [], /^fault: Line 1 .*\[header/],
   ['named columns', 'x,1', { columns: ['a', 'b'] }, [{ a: 'x', b: 1 }]],
   ['a named header', 'x,1\ny,2', { header: 1 }, [{ x: 'y', 1: 2 }]],
@@ -266,6 +268,12 @@ it('stops at a line of CSV that has no end', async () => {
   const found = await read(`a,b\n1,2\n${'x'.repeat(17_000_000)}`, {}, [1_000_000]);
   expect(found.said).toEqual(['fault: A row has more than 8 million characters.']);
   expect(found.bodies).toEqual([{ a: 1, b: 2 }]);
+});
+
+it('finds the delimiter when the sample ends inside of a long cell', async () => {
+  const text = 'A line of a page.\n|a|b|\n'.repeat(500);
+  const found = await read(`n,text\n${`1,"${text}"\n`.repeat(8)}`);
+  expect([found.said, found.bodies]).toEqual([[], Array(8).fill({ n: 1, text })]);
 });
 
 it('keeps the digits of long numbers, and the zeros of ids', async () => {
