@@ -48,7 +48,8 @@ export async function* csvRecords(
       }
       wanted = 0;
       // People write a quotation mark inside of a cell without doubling it: 5" disk.
-      const [cells] = parsed(text.split('\n', 1)[0]!, dialect, true).records;
+      // In files that were joined, a byte-order mark may stand before the first quotation mark of a line.
+      const [cells] = parsed(text.split('\n', 1)[0]!.replace(/^\ufeff/, ''), dialect, true).records;
       if (cells === undefined) yield badRow(line, 'A cell begins with a quotation mark that is not closed.');
       yield* pass(cells ?? []);
     }

@@ -188,6 +188,15 @@ it.each<[string, string | Uint8Array, ReadOptions, readonly object[], ...RegExp[
       { a: 3, b: 4 },
     ],
   ],
+  [
+    'joined files that have byte-order marks and quotes',
+    '\ufeff"a","b"\n"1","2"\n\ufeff"a","b"\n"3","4"',
+    {},
+    [
+      { a: 1, b: 2 },
+      { a: 3, b: 4 },
+    ],
+  ],
   ['a row of sums', 'a,b\nTotal,2', {}, [{ a: 'Total', b: 2 }], /^note 2: The row may be a sum/],
   [
     'a bare quotation mark',
