@@ -58,7 +58,8 @@ export async function readCsv(
       ? []
       : sound.map((record) => record.cells[at] ?? '').filter(isFilled),
   );
-  const decimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
+  const knownDecimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
+  const decimal = knownDecimal ?? '.';
   const columns = names.map((name, at) => ({ name, type: typeOf(cells[at]!, decimal) }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
@@ -69,7 +70,7 @@ export async function readCsv(
         `The header is in line ${header?.line}. The lines above it are left out.`,
         'header',
       );
-    const valuesOf = recordReader(layout, options);
+    const valuesOf = recordReader(layout, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
       else if (read.line >= firstLine && isOfBody(read, header)) yield* valuesOf(read);
@@ -78,8 +79,9 @@ export async function readCsv(
   return { layout, values: values() };
 }
 
-function recordReader(layout: CsvLayout, options: ReadOptions) {
-  const { columns, decimal } = layout;
+/** @param knownDecimal undefined: the sample did not tell the decimal mark, so a later number may be ambiguous */
+function recordReader(layout: CsvLayout, options: ReadOptions, knownDecimal: Decimal | undefined) {
+  const { columns, decimal, delimiter } = layout;
   const paths = pathsOf(columns.map(({ name }) => name));
   // An export has the ids, and points in its numbers. Other files must be able to mend the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
@@ -99,6 +101,7 @@ function recordReader(layout: CsvLayout, options: ReadOptions) {
       const cell = cells[at] ?? '';
       if (!isFilled(cell)) continue;
       const value = cellValue(cell, type, decimal);
+      if (isNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
       members.push([paths[at]!, value ?? textIn(cell)]);
       const padded = isNumber(value) ? lostZeros[at]!(cell) : undefined;
       if (padded !== undefined)
@@ -253,12 +256,12 @@ function namesOf(
   return names;
 }
 
-/** `1,5` and `1.5` tell the mark. `1,500` does not. */
+/** `1,5` and `1.5` tell the mark. `1,500` does not. Undefined: no cell depends on it. @throws FileFault */
 function decimalOf(
   columns: readonly (readonly string[])[],
   names: readonly string[],
   delimiter: string,
-): Decimal {
+): Decimal | undefined {
   if (delimiter === ',') return '.';
   const marks = new Set<Decimal>();
   let doubt: { readonly cell: string; readonly name: string } | undefined;
@@ -271,7 +274,7 @@ function decimalOf(
     // Programs write tabs and points. Semicolons come from places that write a comma.
     if (delimiter === ';' || cell.includes(',')) doubt ??= { cell, name: names[at]! };
   }
-  if (marks.size === 1 || doubt === undefined) return [...marks][0] ?? '.';
+  if (marks.size === 1 || doubt === undefined) return [...marks][0];
   throw new FileFault(
     `The file does not tell which number ${shown(doubt.cell)} in the column ${shown(doubt.name)} is.`,
     'decimal',

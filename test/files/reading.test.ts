@@ -285,6 +285,17 @@ it('finds the delimiter when the sample ends inside of a long cell', async () =>
   expect([found.said, found.bodies]).toEqual([[], Array(8).fill({ n: 1, text })]);
 });
 
+it('stops at a number of two meanings that comes after the sampled rows', async () => {
+  const sampled = `a;b\n${`${'x'.repeat(100_000)};1\n`.repeat(41)}`;
+  const lastOf = async (rest: string, options?: ReadOptions) => {
+    const { bodies, said } = await read(sampled + rest, options);
+    return said[0] ?? bodies.at(-1);
+  };
+  expect(await lastOf('y;1,234')).toMatch(/^fault: .*"1,234".*\[decimal/);
+  expect(await lastOf('y;1,234', { decimal: ',' })).toEqual({ a: 'y', b: 1.234 });
+  expect(await lastOf('x;1.5\ny;1.234')).toEqual({ a: 'y', b: 1.234 });
+});
+
 it('keeps the digits of long numbers, and the zeros of ids', async () => {
   expect((await read('_id,n\n007,12345678901234567890.10')).documents).toEqual([
     '{"_id":"007","n":12345678901234567890.10}',
