@@ -107,10 +107,7 @@ export function isNumber(value: unknown): boolean {
 export function leavesOf(object: JsonObject, above: readonly string[] = []): (readonly string[])[] {
   return Object.entries(object).flatMap(([name, value]) => {
     if (above.length === 0 && name === '_rev') return [];
-    return isBranch(value) ? leavesOf(value, [...above, name]) : [[...above, name]];
+    const isBranch = isJsonObject(value) && Object.keys(value).length > 0;
+    return isBranch ? leavesOf(value, [...above, name]) : [[...above, name]];
   });
-}
-
-export function isBranch(value: unknown): value is JsonObject {
-  return isJsonObject(value) && Object.keys(value).length > 0;
 }

@@ -4,7 +4,7 @@ import { stringify } from 'csv-stringify/browser/esm/sync';
 import { parseFieldPath, valueAt, withFields, writeFieldPath } from '../document/json/field-paths.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { cellOf, isBranch, leavesOf } from './csv-cells.ts';
+import { cellOf, leavesOf } from './csv-cells.ts';
 import { FileFault, shown } from './rows.ts';
 import { listed, type Post, storedDocuments } from './stored-documents.ts';
 
@@ -91,7 +91,7 @@ async function tableForm(post: Post, options: ExportOptions): Promise<Form> {
     if (columns.size > columnsMax)
       throw new FileFault(`The documents have more than ${columnsMax} different fields.`, 'fields');
   }
-  const paths = [...columns.values()];
+  const names = [...columns.keys()];
   const line = (values: readonly unknown[]) =>
     // Where Excel expects semicolons, it would begin a cell, and perhaps a formula, behind one that is not in quotes.
     stringify([values.map((value) => cellOf(value, plain))], {
@@ -99,21 +99,16 @@ async function tableForm(post: Post, options: ExportOptions): Promise<Form> {
       quoted_match: /[;\t\r\n]/,
     });
   const row = (document: JsonObject) => {
-    const late = fields ? undefined : leavesOf(document).find((path) => !columns.has(writeFieldPath(path)));
+    if (fields !== undefined) return line([...columns.values()].map((path) => valueAt(document, path)));
+    // Only leaves get a cell. The column of another document's field may name an object of this one, or an item of its array.
+    const leaves = new Map(leavesOf(document).map((path) => [writeFieldPath(path), valueAt(document, path)]));
+    const late = [...leaves.keys()].find((name) => !columns.has(name));
     if (late !== undefined)
-      throw new FileFault(
-        `A document got the new field ${shown(writeFieldPath(late))} during the export.`,
-        'fields',
-      );
-    // Another document may have a plain value where this one has an object, whose members have their own columns.
-    return line(
-      paths
-        .map((path) => valueAt(document, path))
-        .map((value) => (!fields && isBranch(value) ? undefined : value)),
-    );
+      throw new FileFault(`A document got the new field ${shown(late)} during the export.`, 'fields');
+    return line(names.map((name) => leaves.get(name)));
   };
   // Excel takes a file without the byte-order mark for the local encoding.
-  return { start: (plain ? '' : '\ufeff') + line([...columns.keys()]), row, end: '' };
+  return { start: (plain ? '' : '\ufeff') + line(names), row, end: '' };
 }
 
 function pathOf(field: string): readonly string[] {

@@ -201,6 +201,15 @@ it('writes CSV in which text stays text, and reads it back', async () => {
   expect(await exported(post, chosen)).toBe('_id,tags.0\r\n007,x\r\n');
 });
 
+it('writes no item of an array into the column of a field that is named by a number', async () => {
+  const post = await database([
+    { _id: 'a', tags: { 1: 'x' } },
+    { _id: 'b', tags: ['y', 'z'] },
+  ]);
+  const file = await exported(post, { format: 'csv' });
+  expect(await imported(post, file, { overwrite: true })).toEqual({ ...none, unchanged: 2 });
+});
+
 it('changes only the edited cell when an export of CSV comes back', () => {
   const value = fc.constantFrom<unknown>(
     ...[5, 1e21, new ExactNumber('1234567890123456789'), true, null, [], {}, [{ $oid: 'a' }]],
