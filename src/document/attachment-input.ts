@@ -5,7 +5,7 @@ import type { AttachmentInput } from './document.ts';
 import { isJsonObject, namesInOrder, utf8Length } from './json/json-values.ts';
 
 const base64Pattern = /^[A-Za-z0-9+/]*={0,2}$/;
-const contentTypeDefault = 'application/octet-stream';
+export const contentTypeDefault = 'application/octet-stream';
 /** The characters that an HTTP header can carry (RFC 9110 §5.5), because the content type will be sent back in one. */
 const contentTypePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 export const contentTypeLengthMax = 1_024;

@@ -9,6 +9,7 @@
  * A row with `_revisions` is joined with its history, as replication does it.
  */
 
+import { contentTypeDefault } from '../document/attachment-input.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAt } from '../document/json/field-paths.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
@@ -160,8 +161,12 @@ function refused({ id, line }: Sent, refusals: ReadonlyMap<string, Refusal>): Re
 /** A row that names no attachments leaves those of the stored document alone: CSV cannot carry them. */
 function isSame(document: JsonObject, stored: JsonObject): boolean {
   const comparable = ({ _attachments, _rev, ...members }: JsonObject) => {
-    const contents = '_attachments' in document ? withMembers(_attachments, ['content_type', 'data']) : {};
-    return canonicalJson([members, contents], Number.POSITIVE_INFINITY);
+    const files = '_attachments' in document && isJsonObject(_attachments) ? _attachments : {};
+    const contents = Object.entries(files).map(([name, file]) => [
+      name,
+      [valueAt(file, ['content_type']) ?? contentTypeDefault, valueAt(file, ['data']) ?? null],
+    ]);
+    return canonicalJson([members, Object.fromEntries(contents)], Number.POSITIVE_INFINITY);
   };
   return comparable(document) === comparable(stored);
 }
@@ -169,11 +174,4 @@ function isSame(document: JsonObject, stored: JsonObject): boolean {
 function inPlaceOf({ _attachments, _rev }: JsonObject, document: JsonObject): JsonObject {
   const kept = Object.keys(_attachments ?? {}).map((name) => [name, { stub: true }]);
   return { _rev, _attachments: Object.fromEntries(kept), ...document };
-}
-
-function withMembers(attachments: unknown, names: readonly string[]): JsonObject {
-  const all = Object.entries(isJsonObject(attachments) ? attachments : {});
-  return Object.fromEntries(
-    all.map(([file, one]) => [file, names.map((name) => valueAt(one, [name]) ?? null)]),
-  );
 }

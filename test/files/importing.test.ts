@@ -146,6 +146,13 @@ it('replaces a changed document only when asked, and leaves it its attachments',
   expect(await imported(post, linesOf([other]), { overwrite: true })).toEqual({ ...none, replaced: 1 });
 });
 
+it('finds its attachment without a content type again', async () => {
+  const post = await database();
+  const file = linesOf([{ _id: 'a', _attachments: { file: { data: 'aGk=' } } }]);
+  expect(await imported(post, file)).toEqual({ ...none, created: 1 });
+  expect(await imported(post, file)).toEqual({ ...none, unchanged: 1 });
+});
+
 it('names each row that the node refuses, and writes the others', async () => {
   const validate_doc_update = 'function (doc) { if (doc.n < 0) throw { forbidden: "n is negative" } }';
   const post = await database([{ _id: '_design/rules', validate_doc_update }]);
