@@ -85,7 +85,7 @@ export interface DocumentLimits {
 }
 
 /** Members that answers contain and clients send back. They do not change the write. */
-const ignoredMembers = new Set(['_revs_info', '_conflicts', '_deleted_conflicts', '_local_seq']);
+export const ignoredMembers = new Set(['_revs_info', '_conflicts', '_deleted_conflicts', '_local_seq']);
 /** Members that CouchDB's replicator writes into `_replicator` documents. They belong to the body in spite of their names. */
 const bodyMembers = new Set([
   '_replication_id',

@@ -6,14 +6,11 @@ export type Bytes = AsyncIterable<Uint8Array> | ReadableStream<Uint8Array>;
 export async function* chunksOf(bytes: Bytes): AsyncGenerator<Uint8Array> {
   if (!('getReader' in bytes)) return yield* bytes;
   const reader = bytes.getReader();
-  for (let read = await reader.read(); !read.done; read = await reader.read()) {
-    let isLeft = true;
-    try {
-      yield read.value;
-      isLeft = false;
-    } finally {
-      if (isLeft) await reader.cancel();
-    }
+  try {
+    for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value;
+  } finally {
+    // Cancelling does nothing to a stream that has ended, and repeats the error of one that has failed.
+    await reader.cancel();
   }
 }
 

@@ -123,13 +123,8 @@ function recordReader(layout: CsvLayout, options: ReadOptions, knownDecimal: Dec
         ]),
       );
     const over = (stored: JsonObject) => documentWith(membersOver(stored, cells, paths, layout, options));
-    yield {
-      kind: 'value',
-      line,
-      value: documentWith(members),
-      identity,
-      over: mayBeExport ? over : undefined,
-    };
+    const value = documentWith(members);
+    yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined };
   };
 }
 

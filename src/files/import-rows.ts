@@ -110,9 +110,7 @@ async function edit(post: Post, rows: readonly Sent[], overwrite: boolean): Prom
   const outcomes = new Map<string, Outcome>();
   const replacing: Sent[] = [];
   const attachments = [...taken.values()].some(({ document }) => '_attachments' in document);
-  for await (const stored of taken.size === 0
-    ? []
-    : storedDocuments(post, { attachments, keys: [...taken.keys()] })) {
+  for await (const stored of storedDocuments(post, { attachments, keys: [...taken.keys()] })) {
     const row = taken.get(stored._id as string)!;
     const document = row.over?.(stored) ?? row.document;
     if (isSame(document, stored)) outcomes.set(row.id, 'unchanged');

@@ -5,7 +5,7 @@
  *     {"n":1} → 2bfd14f4…     {"n":2} → 363379742…     {"n":1} → 2bfd14f4…-2
  */
 
-import { bodyNames } from '../document/document.ts';
+import { bodyNames, ignoredMembers } from '../document/document.ts';
 import type { Digest } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAt } from '../document/json/field-paths.ts';
@@ -30,15 +30,7 @@ const comparedIdsMax = 1_000_000;
 const digestLength = 32;
 const renamingsToldMax = 20;
 /** These describe a document in the database that it comes from. */
-const membersOfSource = [
-  '_rev',
-  '_revisions',
-  '_deleted',
-  '_conflicts',
-  '_deleted_conflicts',
-  '_revs_info',
-  '_local_seq',
-];
+const membersOfSource = ['_rev', '_revisions', '_deleted', ...ignoredMembers];
 const encoder = new TextEncoder();
 
 export async function* documentRows(

@@ -16,6 +16,7 @@ export async function* storedDocuments(
   post: Post,
   { attachments, keys }: { readonly attachments: boolean; readonly keys?: readonly string[] },
 ): AsyncGenerator<JsonObject> {
+  if (keys?.length === 0) return;
   const path = `/_all_docs?include_docs=true&attachments=${attachments}`;
   for await (const { doc, error, id } of listed(await post(path, JSON.stringify({ keys })), 'rows')) {
     if (isJsonObject(doc)) yield doc;

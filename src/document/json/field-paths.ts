@@ -39,9 +39,9 @@ export function withFields(document: JsonObject, paths: readonly (readonly strin
 
 export type PathValue = readonly [path: readonly string[], value: unknown];
 
-/** A document with these values at these paths. `fromEntries` makes the fields, so that `__proto__` is like any other. */
-export function documentWith(members: Iterable<PathValue>): JsonObject {
-  const values = new Map<string, unknown>();
+/** A copy of `base` with these values at these paths. `fromEntries` makes the fields, so `__proto__` is like any other. */
+export function documentWith(members: Iterable<PathValue>, base: JsonObject = {}): JsonObject {
+  const values = new Map(Object.entries(base));
   const nested = new Map<string, PathValue[]>();
   for (const [[name = '', ...below], value] of members) {
     // A path below an earlier value adds to that value, and a value replaces all that was below its path.
@@ -51,8 +51,7 @@ export function documentWith(members: Iterable<PathValue>): JsonObject {
   }
   for (const [name, inner] of nested) {
     const earlier = values.get(name);
-    const kept = isJsonObject(earlier) ? Object.entries(earlier) : [];
-    values.set(name, documentWith([...kept.map(([field, value]) => [[field], value] as const), ...inner]));
+    values.set(name, documentWith(inner, isJsonObject(earlier) ? earlier : {}));
   }
   return Object.fromEntries(values);
 }
