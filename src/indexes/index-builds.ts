@@ -52,10 +52,7 @@ export class IndexBuilds {
   readonly #building = new Map<string, { readonly task: Task; readonly done: Promise<IndexState> }>();
   /** By database and definition: the latest state of an index that the thread has open. Most queries find nothing new to add. */
   readonly #states = new Map<string, IndexState>();
-  /**
-   * By index: documents for which a function did not return, with their revisions. Such an index processes its documents one by
-   * one.
-   */
+  /** By index: documents for which a function did not return, with their revisions. */
   readonly #blamed = new Map<string, Map<string, string>>();
 
   constructor(thread: IndexThreadClient, clock: Clock, onBuilt: (database: Database) => void) {
@@ -147,7 +144,7 @@ export class IndexBuilds {
     let after = feed.from;
     const size = bytesMax === undefined ? undefined : { database: identityOf(database).number, bytesMax };
     for await (const { documents, through } of batchesOf(feed, definition)) {
-      const batch = { index, documents, areNew, after, through, changed, size };
+      const batch = { kind: 'take', index, documents, areNew, after, through, changed, size } as const;
       send(() => this.#take(database, name, batch));
       changed = [];
       after = through.place;
@@ -162,23 +159,18 @@ export class IndexBuilds {
   async #take(
     database: Database,
     name: string,
-    { documents, ...taken }: Omit<IndexRequest<'take'>, 'isCareful' | 'kind'>,
+    batch: Omit<IndexRequest<'take'>, 'blamed'>,
   ): Promise<IndexState> {
     const blamed = this.#blamed.get(name);
-    const isCareful = blamed !== undefined;
-    const isBlamed = (one: ChangedDocument) => blamed?.has(one.id) && blamed.get(one.id) === revisionIn(one);
-    const judged = isCareful
-      ? documents.map((one) => (isBlamed(one) ? { ...one, isBlamed: true as const } : one))
-      : documents;
     try {
-      let question: IndexQuestion = { kind: 'take', ...taken, documents: judged, isCareful };
-      for (; ; question = { kind: 'takeOn', index: taken.index }) {
+      let question: IndexQuestion = { ...batch, blamed };
+      for (; ; question = { kind: 'takeOn', index: batch.index }) {
         const state = await this.#thread.ask<IndexState | undefined>(database, question);
         if (state !== undefined) return state;
       }
     } catch (error) {
       if (isToBlame(error)) {
-        const named = documents.filter(({ id }) => id === error.lastSign);
+        const named = batch.documents.filter(({ id }) => id === error.lastSign);
         const news = named.map((one) => [one.id, revisionIn(one)] as const);
         this.#blamed.set(name, new Map([...(blamed ?? []), ...news]));
       }

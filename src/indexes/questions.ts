@@ -29,8 +29,6 @@ export interface IndexState extends MapFailures {
 export interface ChangedDocument {
   readonly id: string;
   readonly text: string | undefined;
-  /** A function did not return for this document, so it is not called for it again. */
-  readonly isBlamed?: true | undefined;
 }
 
 /** The revision of a document; empty when it was deleted. */
@@ -48,8 +46,11 @@ export type IndexQuestion =
       readonly kind: 'take';
       readonly index: number;
       readonly documents: readonly ChangedDocument[];
-      /** Processes the documents one by one and names each first, because one of them has ended the thread. */
-      readonly isCareful: boolean;
+      /**
+       * The revisions, by id, for which the function did not return, so that it is not called for them again. If given, the
+       * documents are processed one by one and each is named first, because a document has ended the thread.
+       */
+      readonly blamed: ReadonlyMap<string, string> | undefined;
       /** The index has no rows of these documents. */
       readonly areNew: boolean;
       /** The place at which the index must be. An earlier batch may have failed. */

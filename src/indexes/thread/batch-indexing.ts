@@ -37,7 +37,7 @@ export class BatchIndexing {
 
   /** Pauses only while it maps documents, so queries in between see no part of the batch. */
   async *#take(
-    { after, areNew, changed, documents, isCareful, size, through }: IndexRequest<'take'>,
+    { after, areNew, blamed, changed, documents, size, through }: IndexRequest<'take'>,
     rows: RowIndex<Header>,
     mapper: Mapper,
     sizes: IndexSizes,
@@ -54,11 +54,11 @@ export class BatchIndexing {
     );
     const overLimit = known.filter(({ id }) => !others.some((document) => document.id === id));
     const present = new Set(others.filter(({ text }) => text !== undefined));
-    const together = isCareful ? undefined : mapper.mapAll?.([...present].map(({ text }) => text!))?.values();
-    const alone = ({ id, isBlamed, text }: (typeof documents)[number]): Mapped => {
-      if (isBlamed === true) return endless;
+    const together = blamed ? undefined : mapper.mapAll?.([...present].map(({ text }) => text!))?.values();
+    const alone = ({ id, text }: (typeof documents)[number]): Mapped => {
+      if (blamed?.has(id) && blamed.get(id) === revisionIn({ id, text })) return endless;
       // The main thread learns which document is to blame if the thread has to be ended.
-      if (isCareful || mapper.mapAll !== undefined) this.#giveSign?.(id);
+      if (blamed !== undefined || mapper.mapAll !== undefined) this.#giveSign?.(id);
       return mapper.mapOne(text!);
     };
     const taken: IndexedDocument[] = [];

@@ -36,7 +36,7 @@ export class IndexCatalog {
   }
 
   add(database: IndexedDatabase, definition: IndexDefinition, number: number): Promise<void> {
-    return this.#level.put(catalogKey(database, definition), entry({ number }));
+    return this.#level.put(catalogKey(database, definition), entry(number));
   }
 
   async indexesOf(database: number): Promise<readonly number[]> {
@@ -50,11 +50,10 @@ export class IndexCatalog {
     for (const [key, value] of await this.#entriesOf(database.number)) {
       const { number, unusedSinceMs } = entryIn(value);
       const isUsed = kept.has(key.toString('latin1'));
-      if (isUsed && unusedSinceMs !== undefined) await this.#level.put(key, entry({ number }));
+      if (isUsed && unusedSinceMs !== undefined) await this.#level.put(key, entry(number));
       if (isUsed) continue;
       if (nowMs - (unusedSinceMs ?? nowMs) >= unusedMsMax) await this.#remove(key, number);
-      else if (unusedSinceMs === undefined)
-        await this.#level.put(key, entry({ number, unusedSinceMs: nowMs }));
+      else if (unusedSinceMs === undefined) await this.#level.put(key, entry(number, nowMs));
     }
   }
 
@@ -108,21 +107,15 @@ function digestOf(value: unknown): string {
   return digest128(Buffer.from(JSON.stringify(value)));
 }
 
-/** The entry of an index in the catalog. */
-interface CatalogEntry {
-  readonly number: number;
-  /** The time since which no design document names it. */
-  readonly unusedSinceMs?: number;
-}
-
-function entry({ number, unusedSinceMs }: CatalogEntry): Buffer {
+/** The entry of an index in the catalog. @param unusedSinceMs the time since which no design document names the index */
+function entry(number: number, unusedSinceMs?: number): Buffer {
   if (unusedSinceMs === undefined) return u32(number);
   const since = Buffer.alloc(8);
   since.writeDoubleBE(unusedSinceMs);
   return Buffer.concat([u32(number), since]);
 }
 
-function entryIn(value: Buffer): CatalogEntry {
+function entryIn(value: Buffer): { readonly number: number; readonly unusedSinceMs?: number } {
   const number = value.readUInt32BE();
   return value.length === 4 ? { number } : { number, unusedSinceMs: value.readDoubleBE(4) };
 }

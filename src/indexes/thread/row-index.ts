@@ -190,8 +190,9 @@ export class RowIndex<Header> {
         continue;
       }
       for await (const [key] of this.#scan(intersectRanges(range, bounds), descending)) {
-        if (left === 0) return descending ? { ...range, to: after(key) } : { ...range, from: key };
-        left -= 1;
+        if (left-- > 0) continue;
+        // With a zero at its end, a key becomes the first one behind itself.
+        return descending ? { ...range, to: Buffer.concat([key, Buffer.of(0)]) } : { ...range, from: key };
       }
     }
     return { from: range.to, to: range.to };
@@ -324,9 +325,4 @@ function inOrder(rows: readonly EmittedRow[]): readonly EmittedRow[] {
 
 function rowText(id: string, { key, value }: EmittedRow): string {
   return `{"id":${JSON.stringify(id)},"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}}`;
-}
-
-/** The first key behind this one. */
-function after(key: Buffer): Buffer {
-  return Buffer.concat([key, Buffer.of(0)]);
 }
