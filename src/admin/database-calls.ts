@@ -1,7 +1,8 @@
-/** The short requests with which a restore reads and sets up a database. Each is safe to repeat. */
+/** The short requests with which restores, imports and `tercet dev` read and set up a database. Each is repeated after a 503. */
 
 import type { SecurityObject } from '../database/model.ts';
-import { patiently, type RunningNode, RunningNodeError } from './running-node.ts';
+import type { Post } from '../files/stored-documents.ts';
+import { patiently, type RunningNode, unlessRefused } from './running-node.ts';
 
 export const callMsMax = 120_000;
 
@@ -11,7 +12,7 @@ export function pathOf(database: string): string {
 
 export function call<Answer>(
   node: RunningNode,
-  method: 'GET' | 'PUT' | 'DELETE',
+  method: 'GET' | 'PUT' | 'POST' | 'DELETE',
   path: string,
   body?: unknown,
 ) {
@@ -20,13 +21,21 @@ export function call<Answer>(
 }
 
 export function unlessMissing<Answer>(answer: Promise<Answer>): Promise<Answer | undefined> {
-  return answer.catch((error: unknown) => {
-    if (error instanceof RunningNodeError && error.status === 404) return undefined;
-    throw error;
-  });
+  return unlessRefused([404], answer);
 }
 
 /** Undefined: there is no such database. */
 export function securityOf(node: RunningNode, database: string): Promise<SecurityObject | undefined> {
   return unlessMissing(call(node, 'GET', `${pathOf(database)}/_security`));
+}
+
+/** It asks first, because a member may write into a database and may not make one. @returns whether it has made the database */
+export async function makeIfMissing(node: RunningNode, path: string, query = ''): Promise<boolean> {
+  if ((await unlessMissing(call(node, 'GET', path))) !== undefined) return false;
+  return (await unlessRefused([412], call(node, 'PUT', path + query))) !== undefined;
+}
+
+export function postTo(node: RunningNode, database: string): Post {
+  const headers = { 'content-type': 'application/json' };
+  return (path, content) => patiently(() => node.send('POST', database + path, { content, headers }));
 }

@@ -1,4 +1,7 @@
-/** The node that a command talks to: its URL, its credentials, and clear errors when it does not answer. */
+/**
+ * The HTTP connection of a command to a running node. A failure becomes a sentence for the operator. The commands, backups,
+ * restores and the sample data of `tercet dev` send their requests through it.
+ */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { RequestError } from '../client/client-errors.ts';
@@ -45,18 +48,32 @@ export class RunningNodeError extends Error {
   }
 }
 
-/** Repeats a request while leaders change or a node starts again. */
-export async function patiently<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  const deadline = performance.now() + patienceMs;
-  for (;;) {
+/** Repeats a request after a pause, for as long as `mayPass` accepts its failure. */
+export async function retryWhile<Result>(
+  attempt: () => Promise<Result>,
+  mayPass: (error: RunningNodeError) => boolean,
+): Promise<Result> {
+  for (; ; await pause(retryMs)) {
     try {
       return await attempt();
     } catch (error) {
-      const isPassing = error instanceof RunningNodeError && error.status === 503;
-      if (!isPassing || performance.now() >= deadline) throw error;
-      await pause(retryMs);
+      if (!(error instanceof RunningNodeError) || !mayPass(error)) throw error;
     }
   }
+}
+
+/** Repeats a request while leaders change or a node starts again. */
+export function patiently<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  const deadline = performance.now() + patienceMs;
+  return retryWhile(attempt, ({ status }) => status === 503 && performance.now() < deadline);
+}
+
+/** Gives undefined when the node refuses the request with one of these statuses. */
+export function unlessRefused<Answer>(statuses: readonly number[], answer: Promise<Answer>) {
+  return answer.catch((error: unknown) => {
+    if (error instanceof RunningNodeError && statuses.includes(error.status ?? 0)) return undefined;
+    throw error;
+  });
 }
 
 /** The credentials and the `fetch` for requests to any node. */
@@ -104,11 +121,7 @@ function explained(error: unknown, url: string): unknown {
 }
 
 function refusal({ status, reason }: RequestError, url: string): string {
-  switch (status) {
-    case 401:
-    case 403:
-      return `${url} refuses (${reason}): name an admin with --user NAME:PASSWORD or TERCET_ADMIN.`;
-    default:
-      return `${url} answers ${status}: ${reason}`;
-  }
+  return status === 401 || status === 403
+    ? `${url} refuses (${reason}): name an admin with --user NAME:PASSWORD or TERCET_ADMIN.`
+    : `${url} answers ${status}: ${reason}`;
 }

@@ -8,6 +8,7 @@ import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import { askMsMax, BackupParts, type Gathered } from '../backup/create/parts.ts';
 import { exitWithGaps } from '../backup/format/gaps.ts';
 import { OptionsError } from '../config/config.ts';
+import { formatCount } from '../reporting/counts.ts';
 import { type Progress, progressOn } from '../reporting/progress.ts';
 import { codeOf } from '../store/data-directory.ts';
 import { type FlagTable, helpText, readFlags } from './input/flags.ts';
@@ -49,7 +50,7 @@ export async function backup(argv: readonly string[]): Promise<number> {
     const told =
       file === '-' ? await write(process.stdout) : await toWholeFile(file, write, unwritable, pathFor);
     progress.print(
-      `${told.documents.toLocaleString('en')} documents of ${told.databases.toLocaleString('en')} databases are in ${file === '-' ? 'the backup' : pathFor(told)}`,
+      `${formatCount(told.documents)} documents of ${formatCount(told.databases)} databases are in ${file === '-' ? 'the backup' : pathFor(told)}`,
     );
     if (pathFor(told) !== file && existsSync(file)) progress.print(`${file} stays as it was.`);
     const gaps = told.gaps.sentences();

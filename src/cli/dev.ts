@@ -37,6 +37,7 @@ import {
 } from '../dev/samples.ts';
 import { checkSharing, shareApps } from '../dev/sharing.ts';
 import { stopStrays } from '../dev/strays.ts';
+import { formatCount } from '../reporting/counts.ts';
 import { type Progress, progressOn } from '../reporting/progress.ts';
 import { choosePorts, type PortChoice } from '../runtime/free-ports.ts';
 import { plainLine } from '../runtime/pino-log.ts';
@@ -304,13 +305,11 @@ async function fillAndEqualise(nodes: readonly DevNode[], progress: Progress): P
     await ensureDatabase(`${first.url}/${database}`, `strategy=multi-leader&resolver=${resolver}`);
   }
   await loadWiki(`${first.url}/wiki`);
-  const total = events.length.toLocaleString('en');
+  const total = formatCount(events.length);
   const years = yearsOf(events);
   const period = `${years[0]} to ${years.at(-1)}`;
   await loadCalendar(`${first.url}/calendar`, events, (done) => {
-    progress.show(
-      `Loading ${period} on ${first.name}: ${done.toLocaleString('en')} of ${total} public holidays`,
-    );
+    progress.show(`Loading ${period} on ${first.name}: ${formatCount(done)} of ${total} public holidays`);
   });
   await untilEqual(nodes, progress);
   const countries = new Set(events.map(({ country }) => country)).size;

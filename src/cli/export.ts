@@ -3,14 +3,16 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
+import { postTo } from '../admin/database-calls.ts';
 import { OptionsError } from '../config/config.ts';
 import { JsonFault } from '../document/json/json-reader.ts';
 import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
+import { counted } from '../reporting/counts.ts';
 import { progressOn } from '../reporting/progress.ts';
 import { codeOf } from '../store/data-directory.ts';
-import { choice, counted, failureText, namesIn, postTo, type Values } from './input/file-flags.ts';
+import { choice, failureText, namesIn, type Values } from './input/file-flags.ts';
 import { type FlagTable, helpText, readFlags } from './input/flags.ts';
 import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
 import { toWholeFile } from './output/whole-file.ts';

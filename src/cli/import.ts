@@ -2,22 +2,15 @@
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { patiently, type RunningNode, RunningNodeError } from '../admin/running-node.ts';
+import { makeIfMissing, postTo } from '../admin/database-calls.ts';
 import { OptionsError } from '../config/config.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
 import { type ReadFile, readFile } from '../files/read-file.ts';
 import { FileFault, type ReadOptions, type Remark, type Row } from '../files/rows.ts';
+import { counted, formatCount } from '../reporting/counts.ts';
 import { type Progress, progressOn } from '../reporting/progress.ts';
-import {
-  choice,
-  counted,
-  failureText,
-  namesIn,
-  postTo,
-  type Values,
-  withAdvice,
-} from './input/file-flags.ts';
+import { choice, failureText, namesIn, type Values, withAdvice } from './input/file-flags.ts';
 import { type FlagTable, helpText, readFlags } from './input/flags.ts';
 import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
 import { nodePlatform } from './input/node-platform.ts';
@@ -190,19 +183,6 @@ async function check(rows: AsyncIterable<Row>, source: Source, progress: Progres
   return bad > 0 ? 1 : 0;
 }
 
-/** It asks first, because a member may write into a database and may not make one. */
-async function makeIfMissing(node: RunningNode, database: string): Promise<boolean> {
-  const succeeds = (method: 'GET' | 'PUT', unless: number) =>
-    patiently(() => node.json(method, database, { timeoutMs: 60_000 })).then(
-      () => true,
-      (error: unknown) => {
-        if (error instanceof RunningNodeError && error.status === unless) return false;
-        throw error;
-      },
-    );
-  return !(await succeeds('GET', 404)) && succeeds('PUT', 412);
-}
-
 function formText({ format, layout }: ReadFile): string {
   const columns = layout?.columns.map(({ name, type }) => `${name} (${type})`).join(', ');
   return `Reading ${formatNames[format]}${columns === undefined ? '' : ` with the columns ${columns}`}.`;
@@ -215,6 +195,6 @@ function remarkText({ kind, line, option, text }: Remark): string {
 function countsText({ bad, created, replaced, unchanged }: ImportCounts): string {
   const others = Object.entries({ replaced, 'there already': unchanged, 'left out': bad })
     .filter(([, count]) => count > 0)
-    .map(([what, count]) => `, ${count.toLocaleString('en')} ${what}`);
+    .map(([what, count]) => `, ${formatCount(count)} ${what}`);
   return `${counted(created, 'document')} created${others.join('')}`;
 }

@@ -8,6 +8,7 @@ import { OptionsError } from '../config/config.ts';
 import { strategyNames } from '../config/strategies.ts';
 import { sizeInWords } from '../errors/format-size.ts';
 import { alignedLines } from '../reporting/columns.ts';
+import { formatCount } from '../reporting/counts.ts';
 import { progressOn } from '../reporting/progress.ts';
 import { type FlagTable, helpText, readFlags, unknown } from './input/flags.ts';
 import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
@@ -162,7 +163,7 @@ function progressText({
   tries,
 }: SwitchProgress): string {
   if (state === 'closed') return 'Writes wait for the last changes.';
-  const copied = `${progress}% copied${toGo === null ? '' : `, ${toGo.toLocaleString('en')} changes to go`}.`;
+  const copied = `${progress}% copied${toGo === null ? '' : `, ${formatCount(toGo)} changes to go`}.`;
   const failure = setback === null ? [] : [`Try ${tries} was given up: ${setback}`];
   return [copied, ...failure, ...hindrances.map(({ text }) => text)].join(' ');
 }
@@ -177,11 +178,11 @@ function planText(database: string, plan: SwitchPlan): string {
   );
   const dropped = drops.map((node) => `${node} gives its replica up`);
   const sections: readonly (readonly [string, readonly string[]])[] = [
-    ['database', [`${database}: ${documents.toLocaleString('en')} documents, ${conflicts} open conflicts`]],
+    ['database', [`${database}: ${formatCount(documents)} documents, ${conflicts} open conflicts`]],
     ['from', [settingsText(from)]],
     ['to', [settingsText(to)]],
     ['data', [...(copied.length === 0 ? ['nothing is copied'] : copied), ...dropped]],
-    ['pause', [`writes wait for up to ${plan.pause_ms_max.toLocaleString('en')} ms`]],
+    ['pause', [`writes wait for up to ${formatCount(plan.pause_ms_max)} ms`]],
     ['afterwards', promises.map(({ text }) => text)],
     ['in the way', hindrances.length === 0 ? ['nothing'] : hindrances.map(({ text }) => text)],
   ];

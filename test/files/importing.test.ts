@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { postTo } from '../../src/admin/database-calls.ts';
 import type { RunningNode } from '../../src/admin/running-node.ts';
-import { postTo } from '../../src/cli/input/file-flags.ts';
 import { runningNode } from '../../src/cli/input/node-flags.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
 import { writeJsonText } from '../../src/document/json/json-text.ts';

@@ -338,8 +338,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
   reporting: [],
-  admin: ['overview/core', 'runtime', 'database', 'client', 'reporting'],
-  'backup/format': ['document', 'store'],
+  admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files'],
+  'backup/format': ['document', 'store', 'reporting'],
   'backup/create': ['reporting', 'admin', 'backup/format'],
   'backup/restore': [
     'document',

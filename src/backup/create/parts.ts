@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 import { BackupGaps } from '../format/gaps.ts';
 import { type BackupHeader, type BackupLine, backupLines, type Lack, parseLine } from '../format/lines.ts';
@@ -138,24 +139,18 @@ export class BackupParts {
   #countDatabase(line: BackupLine): void {
     this.#present = { ...parseLine<{ database: string; documents: number }>(line), written: 0 };
     this.#databases += 1;
-    if (this.#databases % 100 === 0)
-      this.#show(
-        this.#databases,
-        this.#databases + this.#gaps.awaited.size,
-        (counts) => `${counts} databases`,
-      );
+    if (this.#databases % 100 !== 0) return;
+    const all = this.#databases + this.#gaps.awaited.size;
+    this.#progress.show(`${formatCount(this.#databases)} of ${formatCount(all)} databases`);
   }
 
   #countDocument(): void {
     const present = this.#present;
     this.#documents += 1;
     present.written += 1;
-    if (present.written % 1_000 === 0)
-      this.#show(present.written, present.documents, (counts) => `${present.database}: ${counts}`);
-  }
-
-  #show(done: number, all: number, worded: (counts: string) => string): void {
-    this.#progress.show(worded(`${done.toLocaleString('en')} of ${all.toLocaleString('en')}`));
+    if (present.written % 1_000 !== 0) return;
+    const { database, documents, written } = present;
+    this.#progress.show(`${database}: ${formatCount(written)} of ${formatCount(documents)}`);
   }
 }
 

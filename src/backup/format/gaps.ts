@@ -1,5 +1,6 @@
 /** Finds out from the lines of a backup which data it lacks. Writing and restoring a file thus say the same about it. */
 
+import { formatCount } from '../../reporting/counts.ts';
 import { type BackupHeader, type BackupLine, type Lack, parseLine } from './lines.ts';
 
 const gapsShownMax = 20;
@@ -57,5 +58,5 @@ export class BackupGaps {
 function firstOf(sentences: readonly string[]): readonly string[] {
   const more = sentences.length - gapsShownMax;
   if (more <= 0) return sentences;
-  return [...sentences.slice(0, gapsShownMax), `and ${more.toLocaleString('en')} more of this kind`];
+  return [...sentences.slice(0, gapsShownMax), `and ${formatCount(more)} more of this kind`];
 }

@@ -6,6 +6,7 @@ import { OptionsError } from '../../config/config.ts';
 import { templatesDatabase } from '../../database/databases.ts';
 import { nearest } from '../../errors/nearest-name.ts';
 import type { Overview } from '../../overview/core/overview.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 import { userTemplate } from '../../sharing/names.ts';
 import { linesIn } from '../format/file.ts';
@@ -68,8 +69,7 @@ export async function checkRestore(
       }
     }
     documents += 1;
-    if (documents % 10_000 === 0)
-      progress.show(`Checking the backup: ${documents.toLocaleString('en')} documents`);
+    if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
   if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
   const [lack] = gaps.lacks(database);
@@ -101,7 +101,7 @@ function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError 
   if (names.length <= namesShownMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
   const near = nearest(wanted, names);
   const end = near === undefined ? '.' : `: did you mean ${near}?`;
-  return new OptionsError(`${missing} among its ${names.length.toLocaleString('en')}${end}`);
+  return new OptionsError(`${missing} among its ${formatCount(names.length)}${end}`);
 }
 
 interface Leaf {

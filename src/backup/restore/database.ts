@@ -6,6 +6,7 @@ import type { SecurityObject } from '../../database/model.ts';
 import { defaultSettings } from '../../database/settings.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 import type { BackupLine } from '../format/lines.ts';
 import { RestoredContents } from './attachments.ts';
@@ -196,9 +197,7 @@ export class RestoringDatabase {
     const { name, progress, rightsReport, settings } = this.#options;
     if (name === '_users') rightsReport.noteAccount(id, fate);
     if (this.#documents % batchDocumentsMax === 0)
-      progress.show(
-        `${name}: ${this.#documents.toLocaleString('en')} of ${(settings.documents ?? 0).toLocaleString('en')}`,
-      );
+      progress.show(`${name}: ${formatCount(this.#documents)} of ${formatCount(settings.documents ?? 0)}`);
   }
 
   /** Writes a local document unless the database has one with this id. */

@@ -104,9 +104,10 @@ export async function judge(
 ): Promise<readonly Judged[]> {
   const asked = new Map<string, string[]>();
   for (const { id, revision } of documents) asked.set(id, [...(asked.get(id) ?? []), revision]);
-  const options = { timeoutMs: answerMsMax };
   const difference = await node.json<Readonly<Record<string, { readonly missing: readonly string[] }>>>(
-    ...(['POST', `${path}/_revs_diff`, { ...options, body: Object.fromEntries(asked) }] as const),
+    'POST',
+    `${path}/_revs_diff`,
+    { timeoutMs: answerMsMax, body: Object.fromEntries(asked) },
   );
   // An id such as `constructor` would find a member of every object.
   const lacking = new Map(Object.entries(difference));

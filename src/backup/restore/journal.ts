@@ -5,6 +5,7 @@ import type { RunningNode } from '../../admin/running-node.ts';
 import { documentPath } from '../../client/paths.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { restoreNotePrefix, restoreNoteRange } from '../../database/unfinished-restores.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
 
@@ -56,8 +57,7 @@ export class RestoreNotes {
     return eachSideBySide(unnoted, writesAtOnce, async (database) => {
       await this.#send('PUT', database, {});
       noted += 1;
-      if (noted % 1_000 === 0)
-        progress.show(`Preparing the restore: ${noted.toLocaleString('en')} databases`);
+      if (noted % 1_000 === 0) progress.show(`Preparing the restore: ${formatCount(noted)} databases`);
     });
   }
 

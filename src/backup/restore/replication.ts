@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { call, pathOf, unlessMissing } from '../../admin/database-calls.ts';
-import { patiently, type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
+import { patiently, type RunningNode, RunningNodeError, unlessRefused } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { perUserSettings } from '../../config/per-user-settings.ts';
 import { templatesDatabase } from '../../database/databases.ts';
@@ -143,13 +143,11 @@ export async function changedSettings(
   path: string,
   wished: Replication,
 ): Promise<string | undefined> {
-  const present = await node
-    .json<Replication>('GET', `${path}/_replication`, { timeoutMs })
-    .catch((error: unknown) => {
-      // A replacement is also the remedy for a database that is missing, or whose owners are.
-      if (error instanceof RunningNodeError && [404, 503].includes(error.status ?? 0)) return undefined;
-      throw error;
-    });
+  // A replacement is also the remedy for a database that is missing, or whose owners are.
+  const present = await unlessRefused(
+    [404, 503],
+    node.json<Replication>('GET', `${path}/_replication`, { timeoutMs }),
+  );
   if (present === undefined) return undefined;
   const names = present.strategy === wished.strategy ? Object.keys(wished) : ['strategy'];
   const changes = names

@@ -5,6 +5,7 @@ import { userIdPrefix } from '../../access/user-documents.ts';
 import { securityOf } from '../../admin/database-calls.ts';
 import type { RunningNode } from '../../admin/running-node.ts';
 import type { SecurityObject } from '../../database/model.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import { openInvitations } from '../../sharing/rights.ts';
 import type { Fate } from './documents.ts';
 import type { RightsOutcome } from './rights.ts';
@@ -57,10 +58,9 @@ export class RightsReport {
   }
 
   sentences(): readonly string[] {
-    const given = this.#given.length.toLocaleString('en');
+    const given = formatCount(this.#given.length);
     const changed = [...this.#changedAccounts];
-    const more =
-      changed.length > shownMax ? ` and ${(changed.length - shownMax).toLocaleString('en')} more` : '';
+    const more = changed.length > shownMax ? ` and ${formatCount(changed.length - shownMax)} more` : '';
     return [
       changed.length > 0 &&
         `The backup has changed the accounts of ${changed.slice(0, shownMax).join(', ')}${more}.`,

@@ -1,8 +1,7 @@
-/** What `tercet import` and `tercet export` share: the way to the database, and the flags that messages point at. */
+/** What `tercet import` and `tercet export` share: flags with words or lists as values, and the flags that messages point at. */
 
-import { patiently, type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
+import { RunningNodeError } from '../../admin/running-node.ts';
 import { FileFault, type OptionName } from '../../files/rows.ts';
-import type { Post } from '../../files/stored-documents.ts';
 import { unknown } from './flags.ts';
 
 export type Values = ReadonlyMap<string, readonly string[]>;
@@ -34,11 +33,6 @@ export function failureText(error: unknown): string {
   throw error;
 }
 
-export function postTo(node: RunningNode, database: string): Post {
-  const headers = { 'content-type': 'application/json' };
-  return (path, content) => patiently(() => node.send('POST', database + path, { content, headers }));
-}
-
 /** The meaning of a flag that takes one of a few words. @throws OptionsError */
 export function choice<Meaning>(
   values: Values,
@@ -52,8 +46,4 @@ export function choice<Meaning>(
 
 export function namesIn(values: Values, flag: string): readonly string[] | undefined {
   return values.get(flag)?.flatMap((list) => list.split(',').map((name) => name.trim()));
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 }

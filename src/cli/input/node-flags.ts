@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
+import { pathOf } from '../../admin/database-calls.ts';
 import { nodeAt, type RunningNode } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { trusting } from '../../runtime/certificates.ts';
@@ -65,5 +66,5 @@ export function pathOfDatabase(name: string): string {
   // People swap the operands, and a URL would drop `.` and `..`.
   if (/^$|^-$|\./.test(name))
     throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
-  return `/${encodeURIComponent(name)}`;
+  return pathOf(name);
 }

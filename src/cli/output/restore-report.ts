@@ -2,6 +2,7 @@
 
 import type { Restored } from '../../backup/restore/database.ts';
 import type { Fate, Fates } from '../../backup/restore/documents.ts';
+import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 
 /** About one screen. */
@@ -44,23 +45,20 @@ export class RestoreReport {
       return;
     }
     for (const note of notes) this.#notes.set(note, (this.#notes.get(note) ?? 0) + 1);
-    this.#progress.show(
-      `${this.#done.toLocaleString('en')} of ${this.#databases.toLocaleString('en')} databases`,
-    );
+    this.#progress.show(`${formatCount(this.#done)} of ${formatCount(this.#databases)} databases`);
   }
 
   end(): void {
     if (this.#databases <= databasesShownMax) return;
-    this.#progress.print(`${this.#databases.toLocaleString('en')} databases: ${shown(this.#fates)}`);
-    for (const [note, count] of this.#notes)
-      this.#progress.print(`  ${count.toLocaleString('en')} of them: ${note}`);
+    this.#progress.print(`${formatCount(this.#databases)} databases: ${shown(this.#fates)}`);
+    for (const [note, count] of this.#notes) this.#progress.print(`  ${formatCount(count)} of them: ${note}`);
   }
 }
 
 function shown(fates: Fates): string {
   const counts = Object.entries(words).flatMap(([fate, word]) => {
     const count = fates.get(fate as Fate);
-    return count === undefined ? [] : [`${count.toLocaleString('en')} ${word}`];
+    return count === undefined ? [] : [`${formatCount(count)} ${word}`];
   });
   return counts.length === 0 ? 'no documents' : counts.join('; ');
 }
