@@ -41,18 +41,9 @@ const commands = {
 } as const;
 
 async function run([command, ...rest]: readonly string[]): Promise<number | undefined> {
+  if (command !== undefined && Object.hasOwn(commands, command))
+    return (await commands[command as keyof typeof commands]())(rest);
   switch (command) {
-    case 'serve':
-    case 'dev':
-    case 'status':
-    case 'promote':
-    case 'switch':
-    case 'node':
-    case 'backup':
-    case 'restore':
-    case 'import':
-    case 'export':
-      return (await commands[command]())(rest);
     case '--version':
       process.stdout.write(`${version}\n`);
       return 0;

@@ -1,22 +1,34 @@
 /**
- * Changes of members that take their time: the request is repeated until the change is done, and a line shows what it
- * waits for.
+ * Reads and changes the members of a running cluster, for `tercet node`. A change may take its time: its request is repeated
+ * until it is done, and the progress shows what it waits for.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import type { ShownRemoval } from '../overview/core/status-answers.ts';
-import { type Progress, progressOn } from '../reporting/progress.ts';
-import { type RunningNode, RunningNodeError } from './running-node.ts';
+import type { Progress } from '../reporting/progress.ts';
+import { type RunningNode, RunningNodeError, retryWhile } from './running-node.ts';
 
 /**
  * Long enough for the steps of a change: the leader contacts a new node first, a majority writes the change to disk,
  * and a node that leaves hands over its data before.
  */
 const changeMsMax = 60_000;
-const retryMs = 500;
+const listMsMax = 5_000;
 /** Leaders refuse a change for a moment while the leader changes or another change is under way. */
 const refusalsMax = 20;
 const leaderMsMax = 5_000;
+
+/** The response to `GET /_cluster/nodes`. */
+export interface ShownNodes {
+  readonly leader: string | null;
+  readonly unconfirmed?: true;
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly kind: string;
+    readonly role: string;
+    readonly lag_entries: number | null;
+    readonly url: string | null;
+  }[];
+}
 
 export interface Admission {
   readonly name: string;
@@ -31,6 +43,21 @@ export interface Removal {
 
 /** Other members that change when a node gets its vote, as parameters of the request. */
 export type Beside = Readonly<Partial<Record<'replaces' | 'with', string>>>;
+
+export function readMembers(node: RunningNode, timeoutMs = listMsMax): Promise<ShownNodes> {
+  return node.json('GET', '/_cluster/nodes', { timeoutMs });
+}
+
+/** Only the leader knows how far the members are, so it is asked too. If it does not answer, the list of `node` counts. */
+export async function readMembersWithLag(node: RunningNode): Promise<ShownNodes> {
+  const shown = await readMembers(node);
+  const url = shown.nodes.find(({ name }) => name === shown.leader)?.url ?? node.url;
+  if (url === node.url) return shown;
+  return readMembers(node.at(url)).catch((error) => {
+    if (error instanceof RunningNodeError) return shown;
+    throw error;
+  });
+}
 
 function queryOf(beside: Beside): string {
   const query = new URLSearchParams(beside);
@@ -61,6 +88,7 @@ export interface RemovalWish {
 export async function removeNode(
   node: RunningNode,
   { isForced, name, waits }: RemovalWish,
+  progress: Progress,
 ): Promise<Removal> {
   const path = `/_cluster/nodes/${encodeURIComponent(name)}${isForced ? '?force=true' : ''}`;
   // A leader that is removed hands over first. The node that forwarded the request to it may then not learn the
@@ -77,32 +105,28 @@ export async function removeNode(
     }
   };
   const isForNow = passing();
-  return patiently(remove, (answer) => (answer.error === 'still_filling' ? waits : isForNow(answer)));
+  return retryChange(remove, progress, (answer) =>
+    answer.error === 'still_filling' ? waits : isForNow(answer),
+  );
 }
 
 /** Does the steps of docs/operating/members.md one after the other. After an interruption, the same call continues. */
 export async function replaceNode(
   node: RunningNode,
   { by, name, url }: Readonly<Record<'name' | 'by' | 'url', string>>,
+  progress: Progress,
 ): Promise<Removal> {
-  const progress = progressOn(process.stderr, () => performance.now());
-  const kind = await kindOf(node, by);
+  const { nodes } = await readMembers(node, changeMsMax);
+  const kind = nodes.find((each) => each.name === by)?.kind;
   if (kind === undefined) await addNode(node, { name: by, url, kind: 'learner' });
   progress.print(`${by} belongs to the cluster`);
   const promoted =
     kind === 'voter'
       ? undefined
-      : await patiently(() => promoteNode(node, by, { replaces: name }), passing());
+      : await retryChange(() => promoteNode(node, by, { replaces: name }), progress, passing());
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
-  return removeNode(node, { name, waits: true, isForced: false });
-}
-
-async function kindOf(node: RunningNode, name: string): Promise<string | undefined> {
-  const { nodes } = await node.json<{ readonly nodes: readonly Admission[] }>('GET', '/_cluster/nodes', {
-    timeoutMs: changeMsMax,
-  });
-  return nodes.find((each) => each.name === name)?.kind;
+  return removeNode(node, { name, waits: true, isForced: false }, progress);
 }
 
 type Answer = NonNullable<RunningNodeError['answer']>;
@@ -124,39 +148,23 @@ function passing(): (answer: Answer) => boolean {
   };
 }
 
-async function patiently<Result>(
+/** Repeats a change while `mayPass` accepts the node's refusal, and shows the reason meanwhile. */
+function retryChange<Result>(
   change: () => Promise<Result>,
+  progress: Progress,
   mayPass: (answer: Answer) => boolean,
 ): Promise<Result> {
-  const progress: Progress = progressOn(process.stderr, () => performance.now());
-  for (;;) {
-    try {
-      const result = await change();
-      if (process.stderr.isTTY) process.stderr.write('\r\u001b[K');
-      return result;
-    } catch (error) {
-      if (!(error instanceof RunningNodeError) || error.answer === undefined || !mayPass(error.answer))
-        throw error;
-      progress.show(error.answer.reason.replace(' Nothing was changed; ask again.', ''));
-    }
-    await pause(retryMs);
-  }
+  return retryWhile(change, ({ answer }) => {
+    if (answer === undefined || !mayPass(answer)) return false;
+    progress.show(answer.reason.replace(' Nothing was changed; ask again.', ''));
+    return true;
+  }).finally(() => progress.clear());
 }
 
-/** Says what a removal would do. @throws RunningNodeError with the reason why it would be refused */
-export async function plannedRemoval(
-  node: RunningNode,
-  { isForced, name }: { readonly name: string; readonly isForced: boolean },
-): Promise<string> {
+/** Asks what a removal would do. @throws RunningNodeError with the reason why it would be refused */
+export async function plannedRemoval(node: RunningNode, { isForced, name }: RemovalWish) {
   const path = `/_cluster/nodes/${encodeURIComponent(name)}/removal?force=${isForced}`;
   const plan = await node.json<ShownRemoval>('GET', path, { timeoutMs: changeMsMax });
-  if (plan.refused !== undefined)
-    throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
-  const { in_touch: inTouch, needed, voters } = plan.quorum_after;
-  const lines = [
-    `${name} can be removed${plan.hands_over ? ', and would hand over first' : ''}. Nothing was changed.`,
-    `Voters afterwards: ${voters}, needed: ${needed}, answering: ${inTouch}.`,
-    plan.warning,
-  ];
-  return `${lines.filter(Boolean).join('\n')}\n`;
+  if (plan.refused === undefined) return plan;
+  throw new RunningNodeError(`${name} cannot be removed now. ${plan.refused}`);
 }

@@ -6,7 +6,6 @@ import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import { askMsMax, BackupParts, type Gathered } from '../backup/create/parts.ts';
-import { exitWithGaps } from '../backup/format/gaps.ts';
 import { OptionsError } from '../config/config.ts';
 import { formatCount } from '../reporting/counts.ts';
 import { type Progress, progressOn } from '../reporting/progress.ts';
@@ -14,6 +13,7 @@ import { codeOf } from '../store/data-directory.ts';
 import { type FlagTable, helpText, readFlags } from './input/flags.ts';
 import { nodeFlags, runningNode } from './input/node-flags.ts';
 import { toWholeFile } from './output/whole-file.ts';
+import { exitWithGaps } from './run-command.ts';
 
 const backupFlags = {
   database: { value: 'NAME', help: 'Only this database.' },

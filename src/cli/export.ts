@@ -10,12 +10,12 @@ import { readJsonText } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
 import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
 import { counted } from '../reporting/counts.ts';
-import { progressOn } from '../reporting/progress.ts';
 import { codeOf } from '../store/data-directory.ts';
-import { choice, failureText, namesIn, type Values } from './input/file-flags.ts';
-import { type FlagTable, helpText, readFlags } from './input/flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
+import { choice, failureText, namesIn } from './input/file-flags.ts';
+import { type FlagTable, helpText, type Values } from './input/flags.ts';
+import { nodeFlags, pathOfDatabase } from './input/node-flags.ts';
 import { toWholeFile } from './output/whole-file.ts';
+import { type CommandCall, runCommand } from './run-command.ts';
 
 const exportFlags = {
   format: { value: 'FORMAT', help: 'jsonl, json (an array) or csv. Default: as FILE ends, or else jsonl.' },
@@ -37,19 +37,15 @@ docs/operating/import-export.md says more.`;
 const formats: Readonly<Record<string, ExportFormat>> = { jsonl: 'json-lines', json: 'json', csv: 'csv' };
 
 /** @returns the exit code @throws OptionsError */
-export async function exportFile(argv: readonly string[]): Promise<number> {
-  const read = readFlags(exportFlags, argv, ['DB', 'FILE']);
-  if (read.kind === 'help') {
-    process.stdout.write(helpText('tercet export DB FILE [flags]', story, exportFlags, closing));
-    return 0;
-  }
-  const {
-    operands: [name = '', path = ''],
-    values,
-  } = read;
+export function exportFile(argv: readonly string[]): Promise<number> {
+  const help = helpText('tercet export DB FILE [flags]', story, exportFlags, closing);
+  return runCommand(argv, { flags: exportFlags, operands: ['DB', 'FILE'], help }, writeFile);
+}
+
+async function writeFile({ node, operands, progress, values }: CommandCall): Promise<number> {
+  const [name = '', path = ''] = operands;
   const options = exportOptions(values, path);
-  const post = postTo(runningNode(values, process.env), pathOfDatabase(name));
-  const progress = progressOn(process.stderr, () => performance.now());
+  const post = postTo(node, pathOfDatabase(name));
   let documents = 0;
   async function* text(): AsyncGenerator<string> {
     for await (const part of exportDocuments(post, options)) {

@@ -1,19 +1,19 @@
 /** `tercet import DB FILE`: puts the rows of a JSON or CSV file into a database. */
 
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { makeIfMissing, postTo } from '../admin/database-calls.ts';
 import { OptionsError } from '../config/config.ts';
 import { writeJsonText } from '../document/json/json-text.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
 import { type ReadFile, readFile } from '../files/read-file.ts';
-import { FileFault, type ReadOptions, type Remark, type Row } from '../files/rows.ts';
+import type { ReadOptions, Remark, Row } from '../files/rows.ts';
 import { counted, formatCount } from '../reporting/counts.ts';
-import { type Progress, progressOn } from '../reporting/progress.ts';
-import { choice, failureText, namesIn, type Values, withAdvice } from './input/file-flags.ts';
-import { type FlagTable, helpText, readFlags } from './input/flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
+import type { Progress } from '../reporting/progress.ts';
+import { choice, failureText, namesIn, withAdvice } from './input/file-flags.ts';
+import { type FlagTable, helpText, type Values } from './input/flags.ts';
+import { type ImportSource, openImportSource } from './input/import-source.ts';
+import { nodeFlags, pathOfDatabase } from './input/node-flags.ts';
 import { nodePlatform } from './input/node-platform.ts';
+import { type CommandCall, runCommand } from './run-command.ts';
 
 const importFlags = {
   'dry-run': { help: 'Show the first documents and the bad rows. It asks no node, which may refuse more.' },
@@ -56,21 +56,16 @@ const formatNames: Readonly<Record<ReadFile['format'], string>> = {
 };
 
 /** @returns the exit code @throws OptionsError */
-export async function importFile(argv: readonly string[]): Promise<number> {
-  const read = readFlags(importFlags, argv, ['DB', 'FILE']);
-  if (read.kind === 'help') {
-    process.stdout.write(helpText('tercet import DB FILE [flags]', story, importFlags, closing));
-    return 0;
-  }
-  const {
-    operands: [name = '', path = ''],
-    values,
-  } = read;
+export function importFile(argv: readonly string[]): Promise<number> {
+  const help = helpText('tercet import DB FILE [flags]', story, importFlags, closing);
+  return runCommand(argv, { flags: importFlags, operands: ['DB', 'FILE'], help }, loadFile);
+}
+
+async function loadFile({ node, operands, progress, values }: CommandCall): Promise<number> {
+  const [name = '', path = ''] = operands;
   const database = pathOfDatabase(name);
   const options = readOptions(values);
-  const node = runningNode(values, process.env);
-  const progress = progressOn(process.stderr, () => performance.now());
-  const source = await open(path);
+  const source = await openImportSource(path);
   let counts: ImportCounts | undefined;
   let isFileAtFault = false;
   // The rows before a fault are still written, so the fault itself arrives one step later.
@@ -130,45 +125,7 @@ function readOptions(values: Values): ReadOptions {
   };
 }
 
-interface Source {
-  readonly bytes: AsyncIterable<Uint8Array>;
-  /** How much has been read. */
-  done(): string;
-  close(): void;
-}
-
-async function open(path: string): Promise<Source> {
-  const unreadable = (cause: unknown) => `Cannot read ${path}: ${(cause as Error).message}.`;
-  const found =
-    path === '-'
-      ? undefined
-      : await stat(path).catch((cause: unknown) => {
-          throw new OptionsError(unreadable(cause));
-        });
-  if (found?.isDirectory()) throw new OptionsError(`${path} is a directory: name one file.`);
-  const stream = found === undefined ? process.stdin : createReadStream(path);
-  let length = 0;
-  async function* bytes(): AsyncGenerator<Uint8Array> {
-    try {
-      for await (const chunk of stream as AsyncIterable<Buffer>) {
-        length += chunk.length;
-        yield chunk;
-      }
-    } catch (cause) {
-      throw new FileFault(unreadable(cause));
-    }
-  }
-  return {
-    bytes: bytes(),
-    done: () =>
-      found?.size
-        ? `${Math.floor((100 * length) / found.size)} % read`
-        : `${Math.floor(length / 1e6)} MB read`,
-    close: () => stream.destroy(),
-  };
-}
-
-async function check(rows: AsyncIterable<Row>, source: Source, progress: Progress): Promise<number> {
+async function check(rows: AsyncIterable<Row>, source: ImportSource, progress: Progress): Promise<number> {
   let documents = 0;
   let bad = 0;
   for await (const row of rows) {

@@ -6,14 +6,17 @@ import {
   plannedRemoval,
   promoteNode,
   type Removal,
+  readMembers,
+  readMembersWithLag,
   removeNode,
   replaceNode,
+  type ShownNodes,
 } from '../admin/members.ts';
-import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import { OptionsError } from '../config/config.ts';
-import { alignedLines } from '../reporting/columns.ts';
-import { type FlagTable, helpText, readFlags, unknown } from './input/flags.ts';
-import { nodeFlags, runningNode } from './input/node-flags.ts';
+import { tableText } from '../reporting/columns.ts';
+import { type FlagTable, helpText, unknown, type Values } from './input/flags.ts';
+import { nodeFlags } from './input/node-flags.ts';
+import { type CommandCall, runCommand } from './run-command.ts';
 
 const story = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes
 these commands and passes them on to the leader.
@@ -62,49 +65,33 @@ const allFlags = { ...addFlags, ...removeFlags, ...listFlags } as const satisfie
 
 const usage =
   'tercet node list | add NAME=URL [--learner|--witness] | promote NAME [--with NAME] | remove NAME [--dry-run] [--no-wait|--force] | replace OLD NEW=URL [flags]';
-const listMsMax = 5_000;
 
-type Values = ReadonlyMap<string, readonly string[]>;
-
-const actions = { list, add, promote, remove, replace } as const;
+const actions = {
+  list: { flags: listFlags, operands: [], run: list },
+  add: { flags: addFlags, operands: ['NAME=URL'], run: add },
+  promote: { flags: promoteFlags, operands: ['NAME'], run: promote },
+  remove: { flags: removeFlags, operands: ['NAME'], run: remove },
+  replace: { flags: nodeFlags, operands: ['OLD', 'NEW=URL'], run: replace },
+} as const;
 
 /** @returns the exit code @throws OptionsError */
 export async function node(argv: readonly string[]): Promise<number> {
   const [action, ...rest] = argv;
+  const help = helpText(usage, story, allFlags, closing);
   if (action === undefined || argv.some((word) => word === '--help' || word === '-h')) {
-    process.stdout.write(helpText(usage, story, allFlags, closing));
+    process.stdout.write(help);
     return action === undefined ? 2 : 0;
   }
-  if (!isAction(action)) throw unknown('node command', `"${action}"`, Object.keys(actions));
-  try {
-    process.stdout.write(await actions[action](rest));
+  if (!Object.hasOwn(actions, action)) throw unknown('node command', `"${action}"`, Object.keys(actions));
+  const { run, ...syntax } = actions[action as keyof typeof actions];
+  return runCommand(rest, { ...syntax, help }, async (command) => {
+    process.stdout.write(await run(command));
     return 0;
-  } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
-    process.stderr.write(`tercet: ${error.message}\n`);
-    return 1;
-  }
+  });
 }
 
-function isAction(text: string): text is keyof typeof actions {
-  return Object.hasOwn(actions, text);
-}
-
-interface ShownNodes {
-  readonly leader: string | null;
-  readonly unconfirmed?: true;
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly kind: string;
-    readonly role: string;
-    readonly lag_entries: number | null;
-    readonly url: string | null;
-  }[];
-}
-
-async function list(argv: readonly string[]): Promise<string> {
-  const { values } = read(listFlags, argv, []);
-  const shown = await nodesFrom(asked(values));
+async function list({ node, values }: CommandCall): Promise<string> {
+  const shown = await readMembersWithLag(node);
   if (values.has('json')) return `${JSON.stringify(shown, null, 2)}\n`;
   const rows = shown.nodes.map(({ name, kind, lag_entries: lag, role, url }) => [
     name,
@@ -113,40 +100,20 @@ async function list(argv: readonly string[]): Promise<string> {
     lag === null ? '-' : String(lag),
     url ?? '-',
   ]);
-  const table = `${alignedLines([['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], ...rows]).join('\n')}\n`;
+  const table = tableText([['NODE', 'KIND', 'ROLE', 'LAG', 'URL'], ...rows]);
   return shown.unconfirmed
     ? `${table}The last change of the members is not confirmed, and may be taken back: ask again, or ask another node.\n`
     : table;
 }
 
-/**
- * Only the leader knows how far the members are, so it is asked too. If it does not answer, the answer of `node` is
- * shown.
- */
-async function nodesFrom(node: RunningNode): Promise<ShownNodes> {
-  const shown = await shownBy(node);
-  const url = shown.nodes.find(({ name }) => name === shown.leader)?.url ?? node.url;
-  if (url === node.url) return shown;
-  return shownBy(node.at(url)).catch((error) => {
-    if (error instanceof RunningNodeError) return shown;
-    throw error;
-  });
-}
-
-function shownBy(node: RunningNode): Promise<ShownNodes> {
-  return node.json('GET', '/_cluster/nodes', { timeoutMs: listMsMax });
-}
-
-async function add(argv: readonly string[]): Promise<string> {
-  const { operands, values } = read(addFlags, argv, ['NAME=URL']);
+async function add({ node, operands, values }: CommandCall): Promise<string> {
   const { name, url } = readNewcomer(operands[0], 'tercet node add n4=http://10.0.0.4:5984');
   if (values.has('learner') && values.has('witness')) {
     throw new OptionsError('A node is either a learner or a witness: keep one of --learner and --witness.');
   }
   const kind = values.has('witness') ? 'witness' : 'learner';
-  const at = asked(values);
-  const next = kind === 'learner' ? nextStep(name, await shownBy(at)) : '';
-  const added = await addNode(at, { name, url, kind }, partnerIn(values));
+  const next = kind === 'learner' ? nextStep(name, await readMembers(node)) : '';
+  const added = await addNode(node, { name, url, kind }, partnerIn(values));
   return withWarning(`${added.name} is a ${added.kind} at ${added.url ?? url}${next}\n`, added.warning);
 }
 
@@ -162,31 +129,30 @@ function nextStep(learner: string, { nodes }: ShownNodes): string {
     : `; once it has caught up, ${advice} --with ${partner.name}`;
 }
 
-async function promote(argv: readonly string[]): Promise<string> {
-  const { operands, values } = read(promoteFlags, argv, ['NAME']);
-  const promoted = await promoteNode(asked(values), operands[0] ?? '', partnerIn(values));
-  const names = [promoted.name, ...(values.get('with')?.slice(-1) ?? [])];
-  return withWarning(names.map((name) => `${name} is a ${promoted.kind}\n`).join(''), promoted.warning);
+async function promote({ node, operands: [name = ''], values }: CommandCall): Promise<string> {
+  const promoted = await promoteNode(node, name, partnerIn(values));
+  const names = [promoted.name, ...(values.get('with') ?? [])];
+  return withWarning(names.map((each) => `${each} is a ${promoted.kind}\n`).join(''), promoted.warning);
 }
 
 function partnerIn(values: Values): Beside {
-  const partner = values.get('with')?.at(-1);
+  const partner = values.get('with')?.[0];
   return partner === undefined ? {} : { with: partner };
 }
 
-async function remove(argv: readonly string[]): Promise<string> {
-  const { operands, values } = read(removeFlags, argv, ['NAME']);
-  const [name = ''] = operands;
+async function remove({ node, operands: [name = ''], progress, values }: CommandCall): Promise<string> {
   const wish = { name, waits: !values.has('no-wait'), isForced: values.has('force') };
-  if (values.has('dry-run')) return plannedRemoval(asked(values), wish);
-  return removedText(name, await removeNode(asked(values), wish));
+  if (!values.has('dry-run')) return removedText(name, await removeNode(node, wish, progress));
+  const plan = await plannedRemoval(node, wish);
+  const { in_touch: inTouch, needed, voters } = plan.quorum_after;
+  const result = `${name} can be removed${plan.hands_over ? ', and would hand over first' : ''}. Nothing was changed.`;
+  const quorum = `Voters afterwards: ${voters}, needed: ${needed}, answering: ${inTouch}.`;
+  return withWarning(`${result}\n${quorum}\n`, plan.warning);
 }
 
-async function replace(argv: readonly string[]): Promise<string> {
-  const { operands, values } = read(nodeFlags, argv, ['OLD', 'NEW=URL']);
-  const [name = '', newcomer] = operands;
+async function replace({ node, operands: [name = '', newcomer], progress }: CommandCall): Promise<string> {
   const { name: by, url } = readNewcomer(newcomer, 'tercet node replace n1 n4=http://10.0.0.4:5984');
-  return removedText(name, await replaceNode(asked(values), { name, by, url }));
+  return removedText(name, await replaceNode(node, { name, by, url }, progress));
 }
 
 function removedText(name: string, { warning }: Removal): string {
@@ -202,19 +168,4 @@ function readNewcomer(text = '', example: string): Readonly<Record<'name' | 'url
   const [, name, url] = /^([^=]+)=(.+)$/.exec(text) ?? [];
   if (name !== undefined && url !== undefined) return { name, url };
   throw new OptionsError(`"${text}" is no node: write NAME=URL, for example ${example}.`);
-}
-
-interface Words {
-  readonly values: Values;
-  readonly operands: readonly string[];
-}
-
-function read(table: FlagTable, argv: readonly string[], names: readonly string[]): Words {
-  const words = readFlags(table, argv, names);
-  // `node` has handled --help already.
-  return words.kind === 'help' ? { values: new Map(), operands: [] } : words;
-}
-
-function asked(values: Values): RunningNode {
-  return runningNode(values, process.env);
 }

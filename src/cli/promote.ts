@@ -1,8 +1,9 @@
 /** `tercet promote NODE`: appoints a leader, or says what that would change. */
 
-import { RunningNodeError } from '../admin/running-node.ts';
-import { type FlagTable, helpText, readFlags } from './input/flags.ts';
-import { nodeFlags, runningNode } from './input/node-flags.ts';
+import { tableText } from '../reporting/columns.ts';
+import { type FlagTable, helpText } from './input/flags.ts';
+import { nodeFlags } from './input/node-flags.ts';
+import { type CommandCall, runCommand } from './run-command.ts';
 
 const promoteFlags = {
   'dry-run': { help: 'Change nothing: say what may be lost and which nodes would be fenced.' },
@@ -22,34 +23,18 @@ const closing = `  tercet promote n2 --dry-run
 const promotionMsMax = 30_000;
 
 /** @returns the exit code @throws OptionsError */
-export async function promote(argv: readonly string[]): Promise<number> {
-  const read = readFlags(promoteFlags, argv, ['NODE']);
-  if (read.kind === 'help') {
-    process.stdout.write(helpText('tercet promote NODE [flags]', story, promoteFlags, closing));
-    return 0;
-  }
-  const [node = ''] = read.operands;
-  const body = { node, dry_run: read.values.has('dry-run'), force: read.values.has('force') };
-  try {
-    const asked = runningNode(read.values, process.env);
-    const options = { timeoutMs: promotionMsMax, body };
-    const answer = await asked.json<Readonly<Record<string, unknown>>>('POST', '/_cluster/promote', options);
-    process.stdout.write(promotionText(answer));
-    return answer.ok === false ? 1 : 0;
-  } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
-    process.stderr.write(`tercet: ${error.message}\n`);
-    return 1;
-  }
+export function promote(argv: readonly string[]): Promise<number> {
+  const help = helpText('tercet promote NODE [flags]', story, promoteFlags, closing);
+  return runCommand(argv, { flags: promoteFlags, operands: ['NODE'], help }, appoint);
 }
 
-/** One line for each member of the answer. */
-function promotionText(answer: Readonly<Record<string, unknown>>): string {
-  const rows = Object.entries(answer).map(
-    ([name, value]) => [name.replaceAll('_', ' '), shown(value)] as const,
-  );
-  const width = Math.max(0, ...rows.map(([name]) => name.length)) + 2;
-  return rows.map(([name, value]) => `${name.padEnd(width)}${value}\n`).join('');
+async function appoint({ node, operands: [name], values }: CommandCall): Promise<number> {
+  const body = { node: name, dry_run: values.has('dry-run'), force: values.has('force') };
+  const options = { timeoutMs: promotionMsMax, body };
+  const answer = await node.json<Readonly<Record<string, unknown>>>('POST', '/_cluster/promote', options);
+  const rows = Object.entries(answer).map(([field, value]) => [field.replaceAll('_', ' '), shown(value)]);
+  process.stdout.write(tableText(rows));
+  return answer.ok === false ? 1 : 0;
 }
 
 function shown(value: unknown): string {

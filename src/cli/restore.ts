@@ -2,7 +2,7 @@
 
 import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
 import { linesIn, withBackupFile } from '../backup/format/file.ts';
-import { BackupGaps, exitWithGaps } from '../backup/format/gaps.ts';
+import { BackupGaps } from '../backup/format/gaps.ts';
 import { type BackupLine, parseLine } from '../backup/format/lines.ts';
 import { checkRestore, type Wish } from '../backup/restore/check.ts';
 import { type DatabaseSettings, RestoringDatabase } from '../backup/restore/database.ts';
@@ -19,6 +19,7 @@ import { type FlagTable, helpText, readFlags } from './input/flags.ts';
 import { nodeFlags, runningNode } from './input/node-flags.ts';
 import { RestoreReport } from './output/restore-report.ts';
 import { abandon } from './restore-abandon.ts';
+import { exitWithGaps } from './run-command.ts';
 
 const restoreFlags = {
   database: { value: 'NAME', help: 'Only this database.' },

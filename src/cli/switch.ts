@@ -1,17 +1,12 @@
 /** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
 
-import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
-import type { SwitchPlan, SwitchProgress } from '../client/switch-shapes.ts';
-import { followSwitch, type ShownSwitches } from '../client/switching.ts';
-import { pause } from '../client/waiting.ts';
+import { type SwitchCalls, switchCalls } from '../admin/switching.ts';
 import { OptionsError } from '../config/config.ts';
 import { strategyNames } from '../config/strategies.ts';
-import { sizeInWords } from '../errors/format-size.ts';
-import { alignedLines } from '../reporting/columns.ts';
-import { formatCount } from '../reporting/counts.ts';
-import { progressOn } from '../reporting/progress.ts';
-import { type FlagTable, helpText, readFlags, unknown } from './input/flags.ts';
-import { nodeFlags, pathOfDatabase, runningNode } from './input/node-flags.ts';
+import { type FlagTable, helpText, unknown } from './input/flags.ts';
+import { nodeFlags, pathOfDatabase } from './input/node-flags.ts';
+import { switchPlanText, switchProgressText } from './output/switch-text.ts';
+import { type CommandCall, runCommand } from './run-command.ts';
 
 const beginFlags = {
   set: {
@@ -47,46 +42,21 @@ const closing = `  tercet switch notes single-leader --dry-run
   tercet switch carts leaderless --set n=5
   tercet switch carts --cancel`;
 
-/** Enough for an election, and for asking every node. */
-const timeoutMs = 30_000;
-const retryMs = 500;
-
-/** A database at a running node. */
-interface Target {
-  readonly node: RunningNode;
-  readonly database: string;
-  readonly path: string;
-}
-
 /** @returns the exit code @throws OptionsError */
-export async function switchStrategy(argv: readonly string[]): Promise<number> {
-  const flags = argv.includes('--cancel')
-    ? cancelFlags
-    : argv.includes('--follow')
-      ? followFlags
-      : beginFlags;
-  const read = readFlags(flags, argv, flags === beginFlags ? ['DATABASE', 'STRATEGY'] : ['DATABASE']);
-  if (read.kind === 'help') {
-    const { cancel, follow } = { ...cancelFlags, ...followFlags };
-    process.stdout.write(helpText(usage, story, { ...beginFlags, follow, cancel }, closing));
-    return 0;
-  }
-  const [database = '', strategy = ''] = read.operands;
-  const node = runningNode(read.values, process.env);
-  const target = { node, database, path: `${pathOfDatabase(database)}/_replication` };
-  try {
-    if (flags === cancelFlags) return await cancel(target);
-    if (flags === followFlags) return await attach(target);
-    const body = bodyOf(strategy, read.values.get('set') ?? []);
-    if (read.values.has('dry-run')) return await plan(target, body);
-    return await begin(target, body, !read.values.has('no-wait'));
-  } catch (error) {
-    if (!(error instanceof RunningNodeError)) throw error;
-    return failed(error.message);
-  }
+export function switchStrategy(argv: readonly string[]): Promise<number> {
+  const all = { ...beginFlags, follow: followFlags.follow, cancel: cancelFlags.cancel };
+  const help = helpText(usage, story, all, closing);
+  const operands = ['DATABASE'];
+  if (argv.includes('--cancel')) return runCommand(argv, { flags: cancelFlags, operands, help }, cancel);
+  if (argv.includes('--follow')) return runCommand(argv, { flags: followFlags, operands, help }, attach);
+  return runCommand(argv, { flags: beginFlags, operands: [...operands, 'STRATEGY'], help }, begin);
 }
 
-function bodyOf(strategy: string, settings: readonly string[]): { readonly strategy: string } {
+function switchOf({ node, operands: [database = ''] }: CommandCall): SwitchCalls {
+  return switchCalls(node, pathOfDatabase(database));
+}
+
+function bodyOf(strategy: string, settings: readonly string[]): object {
   if (!strategyNames.some((name) => name === strategy))
     throw unknown('strategy', `"${strategy}"`, strategyNames);
   const members = settings.map((setting) => {
@@ -99,100 +69,45 @@ function bodyOf(strategy: string, settings: readonly string[]): { readonly strat
   return { ...Object.fromEntries(members), strategy };
 }
 
-async function plan({ database, node, path }: Target, body: object): Promise<number> {
-  const answer = await node.json<SwitchPlan>('PUT', path, { timeoutMs, body: { ...body, dry_run: true } });
-  process.stdout.write(planText(database, answer));
-  return answer.hindrances.every(({ code }) => code === 'busy') ? 0 : 1;
+async function begin(command: CommandCall): Promise<number> {
+  const [database = '', strategy = ''] = command.operands;
+  const calls = switchOf(command);
+  const body = bodyOf(strategy, command.values.get('set') ?? []);
+  if (command.values.has('dry-run')) {
+    const plan = await calls.plan(body);
+    process.stdout.write(switchPlanText(database, plan));
+    return plan.hindrances.every(({ code }) => code === 'busy') ? 0 : 1;
+  }
+  const { id } = await calls.begin(body);
+  if (id === undefined) return done(`${database} is ${strategy} already, and has these settings now.`);
+  const begun = `${database} is being switched to ${strategy}.`;
+  if (command.values.has('no-wait'))
+    return done(`${begun} "tercet switch ${database} --follow" waits for the end.`);
+  command.progress.print(`${begun} "tercet switch ${database} --cancel" takes that back.`);
+  return follow(command, id, strategy);
 }
 
-async function begin(target: Target, body: { readonly strategy: string }, waits: boolean): Promise<number> {
-  const { database, node, path } = target;
-  const { id } = await node.json<{ id?: string }>('PUT', path, { timeoutMs, body });
-  if (id === undefined) return done(`${database} is ${body.strategy} already, and has these settings now.`);
-  const begun = `${database} is being switched to ${body.strategy}.`;
-  if (!waits) return done(`${begun} "tercet switch ${database} --follow" waits for the end.`);
-  process.stderr.write(`${begun} "tercet switch ${database} --cancel" takes that back.\n`);
-  return follow(target, id, body.strategy);
-}
-
-async function attach(target: Target): Promise<number> {
-  const { last_switch: last, strategy, switch: present } = await shown(target);
-  if (present !== undefined) return follow(target, present.id, present.to.strategy);
-  const state = `${target.database} is ${strategy}, and no switch is under way.`;
+async function attach(command: CommandCall): Promise<number> {
+  const { last_switch: last, strategy, switch: present } = await switchOf(command).read();
+  if (present !== undefined) return follow(command, present.id, present.to.strategy);
+  const state = `${command.operands[0]} is ${strategy}, and no switch is under way.`;
   return last?.reason ? failed(`${state} The last one was taken back: ${last.reason}`) : done(state);
 }
 
-async function follow(target: Target, id: string, strategy: string): Promise<number> {
-  const progress = progressOn(process.stderr, Date.now);
-  const onProgress = (present: SwitchProgress) => progress.show(progressText(present));
-  const end = await followSwitch(id, () => shownAfterFailures(target), { onProgress }).finally(
-    progress.clear,
-  );
-  if (end.kind === 'succeeded') return done(`${target.database} is ${strategy} now.`);
-  return failed(end.kind === 'taken_back' ? `The switch was taken back: ${end.reason}` : end.reason);
+async function follow(command: CommandCall, id: string, strategy: string): Promise<number> {
+  const [database] = command.operands;
+  const { clear, show } = command.progress;
+  const end = await switchOf(command).follow(id, (present) => show(switchProgressText(present)));
+  clear();
+  if (end.kind === 'succeeded') return done(`${database} is ${strategy} now.`);
+  if (end.kind === 'taken_back') return failed(`The switch was taken back: ${end.reason}`);
+  const advice = `The switch goes on, and "tercet switch ${database} --follow" waits for its end.`;
+  return failed(end.kind === 'unreachable' ? `${end.reason} ${advice}` : end.reason);
 }
 
-async function cancel({ database, node, path }: Target): Promise<number> {
-  await node.json('DELETE', path, { timeoutMs });
-  return done(`The switch is taken back, and ${database} stays as it was.`);
-}
-
-function shown({ node, path }: Target): Promise<ShownSwitches> {
-  return node.json('GET', path, { timeoutMs });
-}
-
-/** A switch outlives a restart of the node and an election, and so does the waiting for it. */
-async function shownAfterFailures(target: Target): Promise<ShownSwitches> {
-  for (const until = Date.now() + timeoutMs; ; await pause(retryMs)) {
-    try {
-      return await shown(target);
-    } catch (error) {
-      if (!(error instanceof RunningNodeError) || (error.answer?.status ?? 503) !== 503) throw error;
-      const advice = `The switch goes on, and "tercet switch ${target.database} --follow" waits for its end.`;
-      if (Date.now() > until) throw new RunningNodeError(`${error.message} ${advice}`);
-    }
-  }
-}
-
-function progressText({
-  changes_to_go: toGo,
-  hindrances,
-  progress,
-  setback,
-  state,
-  tries,
-}: SwitchProgress): string {
-  if (state === 'closed') return 'Writes wait for the last changes.';
-  const copied = `${progress}% copied${toGo === null ? '' : `, ${formatCount(toGo)} changes to go`}.`;
-  const failure = setback === null ? [] : [`Try ${tries} was given up: ${setback}`];
-  return [copied, ...failure, ...hindrances.map(({ text }) => text)].join(' ');
-}
-
-function planText(database: string, plan: SwitchPlan): string {
-  const { copies, documents, drops, from, hindrances, open_conflicts: conflicts, promises, to } = plan;
-  const copied = copies.map(({ bytes, free_bytes: free, node }) =>
-    [
-      `${node} copies ${sizeInWords(bytes)}`,
-      ...(free === null ? [] : [`has ${sizeInWords(free)} free`]),
-    ].join(' and '),
-  );
-  const dropped = drops.map((node) => `${node} gives its replica up`);
-  const sections: readonly (readonly [string, readonly string[]])[] = [
-    ['database', [`${database}: ${formatCount(documents)} documents, ${conflicts} open conflicts`]],
-    ['from', [settingsText(from)]],
-    ['to', [settingsText(to)]],
-    ['data', [...(copied.length === 0 ? ['nothing is copied'] : copied), ...dropped]],
-    ['pause', [`writes wait for up to ${formatCount(plan.pause_ms_max)} ms`]],
-    ['afterwards', promises.map(({ text }) => text)],
-    ['in the way', hindrances.length === 0 ? ['nothing'] : hindrances.map(({ text }) => text)],
-  ];
-  const rows = sections.flatMap(([title, lines]) => lines.map((line, at) => [at === 0 ? title : '', line]));
-  return `${alignedLines(rows).join('\n')}\n`;
-}
-
-function settingsText(settings: SwitchPlan['from']): string {
-  const named = ['ack', 'n', 'r', 'w', 'owners', 'resolver'].filter((name) => name in settings);
-  return [settings.strategy, ...named.map((name) => `${name}=${settings[name]}`)].join(' ');
+async function cancel(command: CommandCall): Promise<number> {
+  await switchOf(command).cancel();
+  return done(`The switch is taken back, and ${command.operands[0]} stays as it was.`);
 }
 
 function done(text: string): number {

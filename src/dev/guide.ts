@@ -2,7 +2,8 @@
  * The text that `tercet dev` prints once its nodes are equal: a table, and commands to paste that really work. Pure.
  */
 
-import { alignedLines } from '../reporting/columns.ts';
+import { tableText } from '../reporting/columns.ts';
+
 export interface ShownNode {
   readonly name: string;
   readonly url: string;
@@ -209,7 +210,7 @@ export function guideText(guide: Guide): string {
       `${index + 1}. ${title}\n\n${lines.map((line) => `   ${line}`).join('\n')}\n`,
   );
   return [
-    table([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
+    tableText([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
     `databases: ${guide.databases.join(', ')}\n`,
     ...(guide.apps.length === 0 ? [] : [appsText(guide)]),
     `${counted.get(things.length) ?? things.length} things to try, in another terminal:\n`,
@@ -221,19 +222,15 @@ export function guideText(guide: Guide): string {
 
 function appsText({ apps, nodes }: Guide): string {
   const title = `Apps to open in a browser (with ?node=${nodes.at(-1)!.name} at that node):\n\n`;
-  return title + table(apps.map(({ name, url }) => [`   ${name}`, url]));
+  return title + tableText(apps.map(({ name, url }) => [`   ${name}`, url]));
 }
 
 /** These lines come last, so that they stay on the screen. */
 function pagesText({ apps: [app], nodes, invitation }: Guide): string {
-  return table([
+  return tableText([
     ...(app ? [['Start here:', new URL('..', app.url).href]] : []),
     ...(invitation ? [['On a phone:', invitation]] : []),
     ['Console:', `${nodes[0]!.url}/_console/`],
     ['Laboratory:', `${nodes[0]!.url}/_console/#lab`],
   ]);
-}
-
-function table(rows: readonly (readonly string[])[]): string {
-  return `${alignedLines(rows).join('\n')}\n`;
 }

@@ -1,3 +1,5 @@
+/** Finds free ports on this machine, for the nodes of `tercet dev` and of a test cluster. */
+
 import { createServer } from 'node:net';
 import { OptionsError } from '../config/config.ts';
 

@@ -4,11 +4,12 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
 import { replaceNode } from '../../src/admin/members.ts';
+import { nodeAt } from '../../src/admin/running-node.ts';
 import { backup } from '../../src/cli/backup.ts';
-import { runningNode } from '../../src/cli/input/node-flags.ts';
 import { restore } from '../../src/cli/restore.ts';
 import { basic } from '../../src/client/wire.ts';
 import type { TercetNode } from '../../src/node.ts';
+import { progressOn } from '../../src/reporting/progress.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
@@ -106,7 +107,8 @@ test.concurrent.for(Object.keys(ways))(
 test.concurrent('a single node is replaced with its databases', async (context) => {
   const { n1, start } = await startAlone(context);
   const n2 = await start('n2');
-  await replaceNode(runningNode(new Map(), { TERCET_URL: n1.url }), { name: 'n1', by: 'n2', url: n2.url });
+  const progress = progressOn({ write: () => true }, Date.now);
+  await replaceNode(nodeAt(n1.url), { name: 'n1', by: 'n2', url: n2.url }, progress);
   await n1.close();
   await untilOwners(n2, 'carts', 1);
   context.expect(await ok(n2.url, 'GET', '/carts/anna')).toMatchObject({ items: ['bread'] });

@@ -1,10 +1,11 @@
 /** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
 
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { replaceNode } from '../../src/admin/members.ts';
-import { runningNode } from '../../src/cli/input/node-flags.ts';
+import { nodeAt } from '../../src/admin/running-node.ts';
 import { connect } from '../../src/client/client.ts';
 import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
+import { progressOn } from '../../src/reporting/progress.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';
 import { serve } from '../client/faulty-line.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
@@ -138,12 +139,9 @@ describe.each<[string, Refuse]>([
       Response.json({}),
     ];
     const { close, url } = await serve(async () => answers.shift()!);
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    onTestFinished(() => {
-      write.mockRestore();
-      close();
-    });
-    await replaceNode(runningNode(new Map([['url', [url]]]), {}), { name: 'n3', by: 'n4', url });
+    onTestFinished(() => void close());
+    const progress = progressOn({ write: () => true }, Date.now);
+    await replaceNode(nodeAt(url), { name: 'n3', by: 'n4', url }, progress);
     expect(answers).toEqual([]);
   });
 });

@@ -338,7 +338,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
   reporting: [],
-  admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files'],
+  admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],
   'backup/format': ['document', 'store', 'reporting'],
   'backup/create': ['reporting', 'admin', 'backup/format'],
   'backup/restore': [

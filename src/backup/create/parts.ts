@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
+import { readMembers } from '../../admin/members.ts';
 import { type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { formatCount } from '../../reporting/counts.ts';
@@ -156,9 +157,7 @@ export class BackupParts {
 
 /** @throws RunningNodeError unless the node answers */
 async function nodeNamed(name: string, asked: RunningNode): Promise<RunningNode> {
-  const { nodes } = await asked.json<{
-    readonly nodes: readonly { readonly name: string; readonly url: string | null }[];
-  }>('GET', '/_cluster/nodes', { timeoutMs: askMsMax });
+  const { nodes } = await readMembers(asked, askMsMax);
   const url = nodes.find((node) => node.name === name)?.url;
   if (!url) throw new RunningNodeError('It is no member of the cluster.');
   const node = asked.at(url);

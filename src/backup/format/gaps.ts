@@ -5,9 +5,6 @@ import { type BackupHeader, type BackupLine, type Lack, parseLine } from './line
 
 const gapsShownMax = 20;
 
-/** 1 is a failure, and 2 a wrong command line. */
-export const exitWithGaps = 3;
-
 export class BackupGaps {
   readonly #behind = new Set<string>();
   readonly #lacks: Lack[] = [];

@@ -2,9 +2,7 @@
 
 import { RunningNodeError } from '../../admin/running-node.ts';
 import { FileFault, type OptionName } from '../../files/rows.ts';
-import { unknown } from './flags.ts';
-
-export type Values = ReadonlyMap<string, readonly string[]>;
+import { unknown, type Values } from './flags.ts';
 
 const advice: Readonly<Record<OptionName, string>> = {
   format: '--format csv or --format json reads it all the same.',

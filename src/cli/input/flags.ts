@@ -20,15 +20,12 @@ export interface Flag {
 
 export type FlagTable = Readonly<Record<string, Flag>>;
 
+/** The values of each flag in the order given; a flag that is on has an empty list. */
+export type Values = ReadonlyMap<string, readonly string[]>;
+
 export type FlagsRead =
   | { readonly kind: 'help' }
-  /** Values in the order given; a flag that is on has an empty list. */
-  | {
-      readonly kind: 'values';
-      readonly values: ReadonlyMap<string, readonly string[]>;
-      /** One operand for each name. */
-      readonly operands: readonly string[];
-    };
+  | { readonly kind: 'values'; readonly values: Values; readonly operands: readonly string[] };
 
 /**
  * @param names the operands of the command, as the help text writes them
@@ -56,7 +53,7 @@ export function readFlags(
       const word = secret === undefined ? `"${argument}"` : `A word after --${secret}`;
       throw new OptionsError(`${word} is not a flag: flags start with "--"; see --help.`);
     }
-    const flag = ownFlag(table, name);
+    const flag = Object.hasOwn(table, name) ? table[name] : undefined;
     if (flag === undefined)
       throw unknown(
         'flag',
@@ -80,10 +77,6 @@ export function readFlags(
   const missing = names[operands.length];
   if (missing !== undefined) throw new OptionsError(`${missing} is missing; see --help.`);
   return { kind: 'values', values, operands };
-}
-
-function ownFlag(table: FlagTable, name: string): Flag | undefined {
-  return Object.hasOwn(table, name) ? table[name] : undefined;
 }
 
 /** The error for a name that is not in a closed list. */

@@ -7,7 +7,7 @@ import { nodeAt, type RunningNode } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { trusting } from '../../runtime/certificates.ts';
 import { trustingFetch } from '../../runtime/trusting-fetch.ts';
-import type { FlagTable } from './flags.ts';
+import type { FlagTable, Values } from './flags.ts';
 
 export const nodeFlags = {
   url: { value: 'URL', help: 'A node of the cluster (default http://127.0.0.1:5984, or TERCET_URL).' },
@@ -25,7 +25,7 @@ const urlDefault = 'http://127.0.0.1:5984';
 
 /** @throws OptionsError */
 export function runningNode(
-  values: ReadonlyMap<string, readonly string[]>,
+  values: Values,
   environment: Readonly<Record<string, string | undefined>>,
 ): RunningNode {
   // A file of variables that was saved on Windows leaves a carriage return in each value.

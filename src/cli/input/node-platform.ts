@@ -1,3 +1,5 @@
+/** The text decoders and the digest with which `tercet import` reads a file. The console uses those of the browser. */
+
 import iconv from 'iconv-lite';
 import type { Decoders } from '../../files/file-text.ts';
 import type { Platform } from '../../files/read-file.ts';

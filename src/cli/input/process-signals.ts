@@ -1,3 +1,5 @@
+/** The signals that stop `tercet serve` and `tercet dev`. */
+
 /**
  * Calls back once when the process is asked to stop: by SIGTERM, by Ctrl-C, by a closed terminal, or because the
  * process that started it with a channel has ended. An orphan would keep a port and a data directory. A second Ctrl-C

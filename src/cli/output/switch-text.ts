@@ -1,0 +1,47 @@
+/** The texts of `tercet switch`: the progress of a switch, and the plan of a dry run. */
+
+import type { SwitchPlan, SwitchProgress } from '../../client/switch-shapes.ts';
+import { sizeInWords } from '../../errors/format-size.ts';
+import { tableText } from '../../reporting/columns.ts';
+import { formatCount } from '../../reporting/counts.ts';
+
+export function switchProgressText({
+  changes_to_go: toGo,
+  hindrances,
+  progress,
+  setback,
+  state,
+  tries,
+}: SwitchProgress): string {
+  if (state === 'closed') return 'Writes wait for the last changes.';
+  const copied = `${progress}% copied${toGo === null ? '' : `, ${formatCount(toGo)} changes to go`}.`;
+  const failure = setback === null ? [] : [`Try ${tries} was given up: ${setback}`];
+  return [copied, ...failure, ...hindrances.map(({ text }) => text)].join(' ');
+}
+
+export function switchPlanText(database: string, plan: SwitchPlan): string {
+  const { copies, documents, drops, from, hindrances, open_conflicts: conflicts, promises, to } = plan;
+  const copied = copies.map(({ bytes, free_bytes: free, node }) =>
+    [
+      `${node} copies ${sizeInWords(bytes)}`,
+      ...(free === null ? [] : [`has ${sizeInWords(free)} free`]),
+    ].join(' and '),
+  );
+  const dropped = drops.map((node) => `${node} gives its replica up`);
+  const sections: readonly (readonly [string, readonly string[]])[] = [
+    ['database', [`${database}: ${formatCount(documents)} documents, ${conflicts} open conflicts`]],
+    ['from', [settingsText(from)]],
+    ['to', [settingsText(to)]],
+    ['data', [...(copied.length === 0 ? ['nothing is copied'] : copied), ...dropped]],
+    ['pause', [`writes wait for up to ${formatCount(plan.pause_ms_max)} ms`]],
+    ['afterwards', promises.map(({ text }) => text)],
+    ['in the way', hindrances.length === 0 ? ['nothing'] : hindrances.map(({ text }) => text)],
+  ];
+  const rows = sections.flatMap(([title, lines]) => lines.map((line, at) => [at === 0 ? title : '', line]));
+  return tableText(rows);
+}
+
+function settingsText(settings: SwitchPlan['from']): string {
+  const named = ['ack', 'n', 'r', 'w', 'owners', 'resolver'].filter((name) => name in settings);
+  return [settings.strategy, ...named.map((name) => `${name}=${settings[name]}`)].join(' ');
+}
