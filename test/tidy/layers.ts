@@ -340,7 +340,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   reporting: [],
   admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],
   'backup/format': ['document', 'store', 'reporting'],
-  'backup/create': ['reporting', 'admin', 'backup/format'],
+  'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
   'backup/restore': [
     'document',
     'leaderless/core',

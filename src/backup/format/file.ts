@@ -4,6 +4,7 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
@@ -15,24 +16,24 @@ import { type BackupLine, backupLines } from './lines.ts';
 /**
  * Calls `use` with a file that can be read several times: to check it, and to restore it. The content of a pipe is kept on the disk
  * for that.
- * @param path `-` is standard input
+ * @param input a path, or a stream
  * @throws OptionsError
  */
 export async function withBackupFile<Result>(
-  path: string,
+  input: string | Readable,
   use: (path: string) => Promise<Result>,
 ): Promise<Result> {
-  if (path !== '-') {
-    const found = await stat(path).catch(failed(`Cannot read ${path}`));
-    if (found.isFile()) return use(path);
+  if (typeof input === 'string') {
+    const found = await stat(input).catch(failed(`Cannot read ${input}`));
+    if (found.isFile()) return use(input);
     if (found.isDirectory())
-      throw new OptionsError(`${path} is a directory: name the file that "tercet backup" wrote.`);
+      throw new OptionsError(`${input} is a directory: name the file that "tercet backup" wrote.`);
   }
   const notKept = failed(`Cannot copy the backup into ${tmpdir()}`);
   const directory = await mkdtemp(join(tmpdir(), 'tercet-restore-')).catch(notKept);
   try {
     const file = join(directory, 'backup');
-    const source = path === '-' ? process.stdin : createReadStream(path);
+    const source = typeof input === 'string' ? createReadStream(input) : input;
     await pipeline(source, createWriteStream(file, { mode: 0o600 })).catch(notKept);
     return await use(file);
   } finally {

@@ -7,29 +7,15 @@ import { templatesDatabase } from '../../database/databases.ts';
 import { nearest } from '../../errors/nearest-name.ts';
 import type { Overview } from '../../overview/core/overview.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { Progress } from '../../reporting/progress.ts';
 import { userTemplate } from '../../sharing/names.ts';
 import { linesIn } from '../format/file.ts';
 import type { BackupGaps } from '../format/gaps.ts';
 import { type BackupLine, parseLine } from '../format/lines.ts';
 import type { DatabaseSettings } from './database.ts';
+import type { Wish } from './options.ts';
 import { requireNoMerges, requireUserTemplate } from './replication.ts';
-import type { RightsReport } from './rights-report.ts';
 
 const namesShownMax = 20;
-
-export interface Wish {
-  readonly database: string | undefined;
-  readonly as: string | undefined;
-  /** Undefined: all documents. */
-  readonly ids: ReadonlySet<string> | undefined;
-  readonly revives: boolean;
-  readonly overwrites: boolean;
-  readonly replaces: boolean;
-  readonly withReplications: boolean;
-  readonly rightsReport: RightsReport;
-  readonly progress: Progress;
-}
 
 /** Reads the whole file. @returns the databases to restore @throws OptionsError */
 export async function checkRestore(

@@ -7,7 +7,6 @@ import { defaultSettings } from '../../database/settings.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { Progress } from '../../reporting/progress.ts';
 import type { BackupLine } from '../format/lines.ts';
 import { RestoredContents } from './attachments.ts';
 import {
@@ -21,10 +20,10 @@ import {
   readBackedUp,
 } from './documents.ts';
 import type { RestoreNotes } from './journal.ts';
+import type { Wish } from './options.ts';
 import { changedSettings, create, grownReplication, leavesTemplate, withoutMerges } from './replication.ts';
 import { type Refusal, RestoreRequests, type SentDocument } from './requests.ts';
 import { RestoredRights, securityInUse } from './rights.ts';
-import type { RightsReport } from './rights-report.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
@@ -47,17 +46,10 @@ export interface Restored {
   readonly notes: readonly string[];
 }
 
-interface RestoringOptions {
+interface RestoringOptions extends Wish {
   readonly name: string;
   readonly settings: DatabaseSettings;
-  /** Undefined: all documents, and the local ones. */
-  readonly ids: ReadonlySet<string> | undefined;
-  readonly revives: boolean;
-  readonly overwrites: boolean;
-  readonly replaces: boolean;
   readonly restoreNotes: RestoreNotes;
-  readonly rightsReport: RightsReport;
-  readonly progress: Progress;
 }
 
 type Waiting = BackedUpDocument & SentDocument;
@@ -258,6 +250,6 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
   }
   // The rights come last, so the next restore finishes the work of one that ends in between.
   await rights.settle(inUse);
-  if (ids === undefined || inUse === undefined) rightsReport.noteDatabase(rights.outcome);
+  if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
   return { isNew, notes, rights };
 }

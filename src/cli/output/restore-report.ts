@@ -2,6 +2,7 @@
 
 import type { Restored } from '../../backup/restore/database.ts';
 import type { Fate, Fates } from '../../backup/restore/documents.ts';
+import type { RestoreListener } from '../../backup/restore/restore-backup.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 
@@ -19,16 +20,19 @@ const words: Readonly<Record<Fate, string>> = {
   refused: 'refused',
 };
 
-export class RestoreReport {
+export class RestoreReport implements RestoreListener {
   readonly #progress: Progress;
-  readonly #databases: number;
   readonly #fates: Fates = new Map();
   /** For each note that was not printed, the databases that have it. */
   readonly #notes = new Map<string, number>();
+  #databases = 0;
   #done = 0;
 
-  constructor(progress: Progress, databases: number) {
+  constructor(progress: Progress) {
     this.#progress = progress;
+  }
+
+  begin(databases: number): void {
     this.#databases = databases;
   }
 
