@@ -13,7 +13,7 @@ import type { BackupGaps } from '../format/gaps.ts';
 import { type BackupLine, parseLine } from '../format/lines.ts';
 import type { DatabaseSettings } from './database.ts';
 import type { Wish } from './options.ts';
-import { requireNoMerges, requireUserTemplate } from './replication.ts';
+import { requireNoMerges, requireUserTemplate } from './templates.ts';
 
 const namesShownMax = 20;
 

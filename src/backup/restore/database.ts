@@ -21,9 +21,10 @@ import {
 } from './documents.ts';
 import type { RestoreNotes } from './journal.ts';
 import type { Wish } from './options.ts';
-import { changedSettings, create, grownReplication, leavesTemplate, withoutMerges } from './replication.ts';
+import { changedSettings, create, grownReplication } from './replication.ts';
 import { type Refusal, RestoreRequests, type SentDocument } from './requests.ts';
 import { RestoredRights, securityInUse } from './rights.ts';
+import { leavesTemplate, withoutMerges } from './templates.ts';
 
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;

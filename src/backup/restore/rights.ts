@@ -20,7 +20,7 @@ import { isClosedByRestore } from '../../database/unfinished-restores.ts';
 import { replacementsId } from '../../sharing/replacements.ts';
 import { hasManagers } from '../../sharing/rights.ts';
 import type { RestoreNotes } from './journal.ts';
-import { type Original, templateOf } from './replication.ts';
+import { type Original, templateOf } from './templates.ts';
 
 const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
 
