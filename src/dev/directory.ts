@@ -94,10 +94,8 @@ export function prepareDevDirectory(
 }
 
 /** Records a start, so that the next one finds nodes that outlived it. */
-export function recordRun(directory: DevDirectory, run: DevRun): DevDirectory {
-  const recorded = { ...directory, run };
-  writeMarker(recorded);
-  return recorded;
+export function recordRun(directory: DevDirectory, run: DevRun): void {
+  writeMarker({ ...directory, run });
 }
 
 /** The key stays from start to start, so that invited phones go on syncing. */

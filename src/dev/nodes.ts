@@ -15,13 +15,7 @@ export interface DevNode extends ShownNode {
   stop(): Promise<void>;
 }
 
-export interface DevNodeOptions {
-  readonly name: string;
-  readonly url: string;
-  readonly region: string;
-  readonly data: string;
-  /** Program and arguments. */
-  readonly command: readonly string[];
+export interface DevNodeOptions extends Omit<ShownNode, 'pid'> {
   /** Gets each line that the node logs. */
   readonly onLog: (line: string) => void;
   /** Called when the node ends without having been asked to. */
@@ -30,8 +24,8 @@ export interface DevNodeOptions {
 
 /** Resolves when the node answers. @throws Error with the node's output, when it ends before that */
 export async function startDevNode(options: DevNodeOptions): Promise<DevNode> {
-  const { name, url, region, data, command, onLog, onEnd } = options;
-  const [program, ...argv] = command;
+  const { onLog, onEnd, ...node } = options;
+  const [program, ...argv] = node.command;
   const child = spawn(program!, argv, {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     env: plainEnvironment(),
@@ -46,14 +40,10 @@ export async function startDevNode(options: DevNodeOptions): Promise<DevNode> {
     if (state === 'running') onEnd(howItEnded(child));
   });
   const isReady = await Promise.race([once(child, 'message').then(() => true), gone.then(() => false)]);
-  if (!isReady) throw new Error(`${name} did not start: ${lines.join('\n') || howItEnded(child)}`);
+  if (!isReady) throw new Error(`${node.name} did not start: ${lines.join('\n') || howItEnded(child)}`);
   state = 'running';
   return {
-    name,
-    url,
-    region,
-    data,
-    command,
+    ...node,
     pid: child.pid!,
     isAlive: () => child.exitCode === null && child.signalCode === null,
     async stop() {

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { progressOn } from '../reporting/progress.ts';
 import { choosePorts } from '../runtime/free-ports.ts';
 import { emptyDevDirectory, findDevDirectory, prepareDevDirectory, recordRun } from './directory.ts';
-import { nearestYears, readCalendar } from './samples.ts';
+import { nearestYears, readCalendar } from './sample-data.ts';
 
 let directory: string;
 beforeEach(() => {

@@ -356,7 +356,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'admin',
     'backup/format',
   ],
-  dev: ['store', 'reporting'],
+  dev: ['store', 'reporting', 'runtime', 'admin'],
 };
 
 /** The same inputs must give the same outputs here, in the simulator and in the browser. */

@@ -1,0 +1,114 @@
+/**
+ * The sample data of `tercet dev`, one database for each strategy:
+ *
+ *   calendar   multi-leader     about 10,000 public holidays of the world in the years around now
+ *   ledger     single-leader    some dozens of payments
+ *   carts      leaderless       a few shopping carts, with a replica on every node
+ *   wiki       multi-leader     the first pages of a wiki
+ */
+
+import { existsSync, readFileSync } from 'node:fs';
+import { gunzipSync } from 'node:zlib';
+
+export interface CalendarEvent {
+  readonly _id: string;
+  /** `YYYY-MM-DD`. */
+  readonly date: string;
+  readonly country: string;
+  readonly [member: string]: unknown;
+}
+
+/** The events of three years around `year`, or of the three nearest that the file has. */
+export function readCalendar(file: string, year: number): CalendarEvent[] {
+  if (!existsSync(file)) throw new Error(`The sample data ${file} is missing: run "npm run build".`);
+  const events = gunzipSync(readFileSync(file))
+    .toString()
+    .split('\n')
+    .map((line) => JSON.parse(line) as CalendarEvent);
+  const years = nearestYears(yearsOf(events), year);
+  return events.filter((event) => years.includes(yearOf(event)));
+}
+
+export function nearestYears(available: readonly number[], year: number): number[] {
+  const byDistance = [...available].sort(
+    (left, right) => Math.abs(left - year) - Math.abs(right - year) || left - right,
+  );
+  return byDistance.slice(0, 3).sort((left, right) => left - right);
+}
+
+/** The years of the events, ascending. */
+export function yearsOf(events: readonly CalendarEvent[]): number[] {
+  return [...new Set(events.map(yearOf))].sort((left, right) => left - right);
+}
+
+export function yearOf(event: CalendarEvent): number {
+  return Number(event.date.slice(0, 4));
+}
+
+interface LedgerEntry {
+  readonly _id: string;
+  readonly from: string;
+  readonly to: string;
+  readonly amount_cents: number;
+  readonly note: string;
+}
+
+const accounts = ['anna', 'bakery', 'bruno', 'chen', 'rent', 'salary'] as const;
+const notes = ['bread', 'the flat', 'a loan', 'work in March', 'the concert'] as const;
+const entryCount = 36;
+
+export function ledgerEntries(): readonly LedgerEntry[] {
+  return Array.from({ length: entryCount }, (_, index) => ({
+    _id: `entry-${String(index + 1).padStart(4, '0')}`,
+    from: accounts[index % accounts.length]!,
+    // The receiver is one to five accounts further, so that nobody pays themselves.
+    to: accounts[(index + 1 + (index % (accounts.length - 1))) % accounts.length]!,
+    amount_cents: 250 + ((index * 7_919) % 90_000),
+    note: notes[index % notes.length]!,
+  }));
+}
+
+interface Cart {
+  readonly _id: string;
+  readonly items: readonly string[];
+}
+
+const goods = ['bread', 'milk', 'apples', 'coffee', 'soap', 'rice'] as const;
+const owners = ['anna', 'bruno', 'chen', 'dana', 'emil'] as const;
+
+export function sampleCarts(): readonly Cart[] {
+  return owners.map((owner, index) => ({
+    _id: `cart-${owner}`,
+    items: goods.slice(index, index + 1 + (index % 3)),
+  }));
+}
+
+export function wikiPages(): readonly { readonly _id: string; readonly text: string }[] {
+  const pages = {
+    Home: `Welcome. Everybody can change this page: choose **Edit** and type. Others see each letter at once, at any node.
+
+- [[Three ways to replicate]]
+- [[How pages work]]
+- [[대문]] (한국어)
+`,
+    'Three ways to replicate': `Each database chooses its own way:
+
+| | Takes writes | Good for |
+|---|---|---|
+| single-leader | one elected leader | orders, accounts |
+| multi-leader | every node | calendars, notes, this wiki |
+| leaderless | any replica, confirmed by a quorum | carts, sensors |
+
+Back to [[Home]].
+`,
+    'How pages work': `- Write Markdown: *slanted*, **bold**, \`code\`.
+- Link to a page with two brackets: [[Home]]. A red link leads to a page that nobody has written yet: [[Ideas]].
+- **History** shows who wrote what, and brings any version back.
+`,
+    대문: `누구나 이 문서를 고칠 수 있습니다. **편집**을 누르고 써 보세요. 다른 노드에 있는 사람에게도 바로 보입니다.
+
+영어 문서: [[Home]]
+`,
+  };
+  return Object.entries(pages).map(([name, text]) => ({ _id: `page~${name}`, text }));
+}
