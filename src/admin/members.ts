@@ -16,6 +16,8 @@ const listMsMax = 5_000;
 /** Leaders refuse a change for a moment while the leader changes or another change is under way. */
 const refusalsMax = 20;
 const leaderMsMax = 5_000;
+/** Enough for an election, after which the last change of the members is committed or taken back. */
+const confirmationMsMax = 10_000;
 
 /** The response to `GET /_cluster/nodes`. */
 export interface ShownNodes {
@@ -116,8 +118,7 @@ export async function replaceNode(
   { by, name, url }: Readonly<Record<'name' | 'by' | 'url', string>>,
   progress: Progress,
 ): Promise<Removal> {
-  const { nodes } = await readMembers(node, changeMsMax);
-  const kind = nodes.find((each) => each.name === by)?.kind;
+  const kind = await confirmedKindOf(node, by);
   if (kind === undefined) await addNode(node, { name: by, url, kind: 'learner' });
   progress.print(`${by} belongs to the cluster`);
   const promoted =
@@ -127,6 +128,21 @@ export async function replaceNode(
   progress.print(`${by} is a voter`);
   if (promoted?.warning !== undefined) progress.print(promoted.warning);
   return removeNode(node, { name, waits: true, isForced: false }, progress);
+}
+
+/** The next leader may take an unconfirmed promotion back. A replacement that relied on it would leave one voter too few. */
+function confirmedKindOf(node: RunningNode, name: string): Promise<string | undefined> {
+  const deadline = performance.now() + confirmationMsMax;
+  const doubt = new RunningNodeError(
+    'The last change of the members is not confirmed: run the command again, or ask another node.',
+  );
+  const read = async () => {
+    const { nodes, unconfirmed } = await readMembers(node, changeMsMax);
+    const kind = nodes.find((each) => each.name === name)?.kind;
+    if (kind !== undefined && unconfirmed) throw doubt;
+    return kind;
+  };
+  return retryWhile(read, (error) => error === doubt && performance.now() < deadline);
 }
 
 type Answer = NonNullable<RunningNodeError['answer']>;

@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { node } from '../../src/cli/node.ts';
+import { serve } from '../client/faulty-line.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -89,4 +90,43 @@ it.each([
 it('passes a refusal on in one line', async () => {
   const { code, text } = await said('stderr', ['remove', 'n4'], 'root:wrong');
   expect([code, text]).toEqual([1, expect.stringMatching(/^tercet: [^\n]+--user[^\n]+\n$/)]);
+});
+
+/**
+ * Runs `tercet node replace` against a node that gives these lists of members, and accepts every change.
+ * @param waitedMs the command believes that it began so long ago
+ */
+async function replaceAt(nextList: () => object, waitedMs = 0) {
+  const changes: string[] = [];
+  const { close, url } = await serve(async (address, init) => {
+    if (init?.method === 'GET') return Response.json(nextList());
+    changes.push(`${init?.method} ${new URL(String(address)).pathname}`);
+    return Response.json({});
+  });
+  const beganAt = performance.now() - waitedMs;
+  const spies = [
+    vi.spyOn(process.stdout, 'write').mockReturnValue(true),
+    vi.spyOn(process.stderr, 'write').mockReturnValue(true),
+    vi.spyOn(performance, 'now').mockReturnValueOnce(beganAt),
+  ];
+  try {
+    return { code: await node(['replace', 'n1', `n4=${url}`, '--url', url]), changes };
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+    close();
+  }
+}
+
+const unconfirmedVoter = { nodes: [{ name: 'n4', kind: 'voter' }], unconfirmed: true };
+
+it('a resumed replacement promotes again when the next leader has taken the promotion back', async () => {
+  const lists = [unconfirmedVoter, { nodes: [{ name: 'n4', kind: 'learner' }] }];
+  expect(await replaceAt(() => lists.shift()!)).toEqual({
+    code: 0,
+    changes: ['POST /_cluster/nodes/n4/promote', 'DELETE /_cluster/nodes/n1'],
+  });
+});
+
+it('a resumed replacement removes no node while the promotion stays unconfirmed', async () => {
+  expect(await replaceAt(() => unconfirmedVoter, 60_000)).toEqual({ code: 1, changes: [] });
 });
