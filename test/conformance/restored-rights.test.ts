@@ -384,6 +384,21 @@ test('an interrupted restore names each database that it has not completed, and 
   expect(await halfRestored()).toEqual([]);
 }, 90_000);
 
+test('--abandon ends the replacements of several shared databases at once', async () => {
+  const anna = world.person();
+  const names = [await world.create(anna, 'single-leader'), await world.create(anna, 'single-leader')];
+  await world.caughtUp();
+  await backUp();
+  const deletions = new RegExp(`^/(${names.join('|')})$`);
+  const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), deletions);
+  for (const name of names)
+    expect((await runOn(file, restore, losing, '--database', name, '--replace')).code).toBe(1);
+  expect((await abandon()).code).toBe(0);
+
+  for (const name of names) await world.must(anna, `DELETE /${name}`);
+  expect(await listOf(anna)).toEqual([]);
+}, 60_000);
+
 test('--replace says which settings it sets back', async () => {
   await world.must('root', 'PUT /tuned?strategy=multi-leader');
   await backUp();

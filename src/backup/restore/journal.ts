@@ -1,15 +1,19 @@
 /** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { call, securityOf, unlessMissing } from '../../admin/database-calls.ts';
 import type { RunningNode } from '../../admin/running-node.ts';
 import { documentPath } from '../../client/paths.ts';
+import { templatesDatabase } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { restoreNotePrefix, restoreNoteRange } from '../../database/unfinished-restores.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { Progress } from '../../reporting/progress.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
+import { replacementsId } from '../../sharing/replacements.ts';
 
 const writesAtOnce = 32;
+const replacementsPath = `/${templatesDatabase}/${replacementsId}`;
 
 interface Note {
   readonly security?: SecurityObject | undefined;
@@ -19,6 +23,7 @@ interface Note {
 export class RestoreNotes {
   readonly #node: RunningNode;
   readonly #earlier: ReadonlyMap<string, Note>;
+  #replacementWrites: Promise<unknown> = Promise.resolve();
 
   private constructor(node: RunningNode, earlier: ReadonlyMap<string, Note>) {
     this.#node = node;
@@ -67,6 +72,27 @@ export class RestoreNotes {
 
   end(database: string): Promise<void> {
     return this.#send('DELETE', database);
+  }
+
+  /** Lists a shared database as being replaced, with its rights; undefined ends that. See sharing/replacements.ts. */
+  async noteReplacement(database: string, security: SecurityObject | undefined): Promise<void> {
+    if ((await this.#changedReplacements(database, security)) === undefined) return;
+    // One local document lists all databases, and its last write wins. So each change reads what the one before has written.
+    this.#replacementWrites = this.#replacementWrites.then(async () => {
+      const changed = await this.#changedReplacements(database, security);
+      if (changed !== undefined) await call(this.#node, 'PUT', replacementsPath, changed);
+    });
+    await this.#replacementWrites;
+  }
+
+  /** Undefined when there is nothing to write. Without `_templates` no device removes a database. */
+  async #changedReplacements(database: string, security: SecurityObject | undefined) {
+    // The request for a `_security` also makes the node catch up with the leader.
+    if ((await securityOf(this.#node, templatesDatabase)) === undefined) return undefined;
+    type Noted = { readonly databases: Readonly<Record<string, SecurityObject>> };
+    const noted = await unlessMissing(call<Noted>(this.#node, 'GET', replacementsPath));
+    if (isDeepStrictEqual(noted?.databases[database], security)) return undefined;
+    return { ...noted, databases: { ...noted?.databases, [database]: security } };
   }
 
   async #send(method: 'PUT' | 'DELETE', database: string, note?: Note): Promise<void> {

@@ -13,11 +13,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { call, pathOf, securityOf, unlessMissing } from '../../admin/database-calls.ts';
 import type { RunningNode } from '../../admin/running-node.ts';
-import { isSystemDatabase, templatesDatabase } from '../../database/databases.ts';
+import { isSystemDatabase } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { adminsOnly } from '../../database/settings.ts';
 import { isClosedByRestore } from '../../database/unfinished-restores.ts';
-import { replacementsId } from '../../sharing/replacements.ts';
 import { hasManagers } from '../../sharing/rights.ts';
 import type { RestoreNotes } from './journal.ts';
 import { type Original, templateOf } from './templates.ts';
@@ -78,7 +77,7 @@ export class RestoredRights {
     [this.#kind, this.#security] = ['kept', kept];
     if (!replaces) return;
     await this.#notes.saveRights(this.#name, kept);
-    if (hasManagers(kept)) await noteReplacement(this.#node, this.#name, kept);
+    if (hasManagers(kept)) await this.#notes.noteReplacement(this.#name, kept);
     await unlessMissing(call(this.#node, 'DELETE', pathOf(this.#name)));
   }
 
@@ -88,7 +87,7 @@ export class RestoredRights {
     else this.#keep(inUse);
     // From now on the database has its rights itself, where an admin may change them.
     if (this.#isSaved) await this.#notes.saveRights(this.#name, undefined);
-    if (hasManagers(this.#security)) await noteReplacement(this.#node, this.#name, undefined);
+    if (hasManagers(this.#security)) await this.#notes.noteReplacement(this.#name, undefined);
   }
 
   async #give(): Promise<void> {
@@ -130,7 +129,7 @@ export async function reopen(
 ): Promise<void> {
   const rights = await rightsToKeep(node, name, present, notes.savedRights(name));
   if (!isDeepStrictEqual(rights, present)) await call(node, 'PUT', `${pathOf(name)}/_security`, rights);
-  if (hasManagers(rights)) await noteReplacement(node, name, undefined);
+  if (hasManagers(rights)) await notes.noteReplacement(name, undefined);
 }
 
 /** The present rights, or the saved ones of a database that an interrupted replacement has left as it was created. */
@@ -160,21 +159,6 @@ async function isAsCreated(node: RunningNode, name: string, security: SecurityOb
     pathOf(name),
   );
   return doc_count === 0 && doc_del_count === 0;
-}
-
-/** Without `_templates` no device removes a database, so nothing needs to be noted. */
-async function noteReplacement(
-  node: RunningNode,
-  name: string,
-  security: SecurityObject | undefined,
-): Promise<void> {
-  // The question for a `_security` also makes the node catch up with the leader.
-  if ((await securityOf(node, templatesDatabase)) === undefined) return;
-  const path = `/${templatesDatabase}/${replacementsId}`;
-  type Noted = { readonly _rev: string; readonly databases: Readonly<Record<string, SecurityObject>> };
-  const noted = await unlessMissing(call<Noted>(node, 'GET', path));
-  if (isDeepStrictEqual(noted?.databases[name], security)) return;
-  await call(node, 'PUT', path, { ...noted, databases: { ...noted?.databases, [name]: security } });
 }
 
 function withoutMark({ tercet_restoring: _, ...security }: SecurityObject): SecurityObject {
