@@ -41,5 +41,7 @@ export async function runCommand(
     if (!(error instanceof RunningNodeError)) throw error;
     progress.print(`tercet: ${error.message}`);
     return 1;
+  } finally {
+    progress.clear();
   }
 }
