@@ -84,23 +84,19 @@ interface Asking {
 
 export function nodeAt(url: string, asking: Asking = {}): RunningNode {
   const requests = new HttpRequests(url, asking);
+  const explain = (error: unknown): never => {
+    throw explained(error, url);
+  };
   return {
     url,
     at: (other) => nodeAt(other, asking),
-    send: (method, path, options) =>
-      requests.send(method, path, options).catch((error: unknown) => {
-        throw explained(error, url);
-      }),
-    json: async (method, path, { timeoutMs, ...sent }) => {
-      try {
-        const signal = AbortSignal.timeout(timeoutMs);
-        const headers = {
-          'content-type': sent.content instanceof Blob ? sent.content.type : 'application/json',
-        };
-        return await requests.json(method, path, { signal, headers, ...sent });
-      } catch (error) {
-        throw explained(error, url);
-      }
+    send: (method, path, options) => requests.send(method, path, options).catch(explain),
+    json: <Answer>(method: string, path: string, { timeoutMs, ...sent }: CallOptions) => {
+      const signal = AbortSignal.timeout(timeoutMs);
+      const type = sent.content instanceof Blob ? sent.content.type : 'application/json';
+      return requests
+        .json<Answer>(method, path, { signal, headers: { 'content-type': type }, ...sent })
+        .catch(explain);
     },
   };
 }

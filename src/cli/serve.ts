@@ -37,7 +37,7 @@ export async function serve(argv: readonly string[]): Promise<number | undefined
     return 0;
   }
   // A request to stop that arrives while the node is opening waits until it has opened.
-  const opening = open(withServeDefaults(read.options));
+  const opening = open({ logLevel: 'info', ...read.options });
   const hasCertificates = read.options.tlsCert !== undefined || read.options.tlsCa !== undefined;
   onStopRequest(
     (reason) => void stop(opening, reason),
@@ -57,10 +57,6 @@ async function open(options: NodeOptions): Promise<TercetNode> {
 
 /** Ignores a failed start here, because the start reports it itself. */
 function nothing(): void {}
-
-function withServeDefaults(options: NodeOptions): NodeOptions {
-  return { logLevel: 'info', ...options };
-}
 
 async function stop(opening: Promise<TercetNode>, reason: string): Promise<void> {
   const overdue = setTimeout(() => {

@@ -1,6 +1,7 @@
 /** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
 
 import { type SwitchCalls, switchCalls } from '../admin/switching.ts';
+import type { SwitchProgress } from '../client/switch-shapes.ts';
 import { OptionsError } from '../config/config.ts';
 import { strategyNames } from '../config/strategies.ts';
 import { type FlagTable, helpText, unknown } from './input/flags.ts';
@@ -96,9 +97,9 @@ async function attach(command: CommandCall): Promise<number> {
 
 async function follow(command: CommandCall, id: string, strategy: string): Promise<number> {
   const [database] = command.operands;
-  const { clear, show } = command.progress;
-  const end = await switchOf(command).follow(id, (present) => show(switchProgressText(present)));
-  clear();
+  const show = (present: SwitchProgress) => command.progress.show(switchProgressText(present));
+  const end = await switchOf(command).follow(id, show);
+  command.progress.clear();
   if (end.kind === 'succeeded') return done(`${database} is ${strategy} now.`);
   if (end.kind === 'taken_back') return failed(`The switch was taken back: ${end.reason}`);
   const advice = `The switch goes on, and "tercet switch ${database} --follow" waits for its end.`;

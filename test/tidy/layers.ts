@@ -339,7 +339,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   sessions: ['replication', 'runtime', 'database', 'services', 'peers'],
   reporting: [],
   admin: ['overview/core', 'runtime', 'database', 'client', 'reporting', 'files', 'peers'],
-  'backup/format': ['document', 'store', 'reporting'],
+  'backup/format': ['document', 'store', 'reporting', 'database'],
   'backup/create': ['reporting', 'admin', 'backup/format', 'store'],
   'backup/restore': [
     'document',

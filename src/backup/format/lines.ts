@@ -8,6 +8,7 @@
 
 import { createHash, type Hash } from 'node:crypto';
 import { OptionsError } from '../../config/config.ts';
+import type { SecurityObject } from '../../database/model.ts';
 
 const lineFeed = 0x0a;
 const formatMax = 1;
@@ -25,6 +26,20 @@ export interface BackupHeader {
   readonly behind: readonly string[];
   /** Those of `databases` that had been deleted when the command asked another node for them. */
   readonly deleted?: readonly string[];
+}
+
+export type Replication = Readonly<Record<string, unknown>>;
+
+/** The line that begins a database. */
+export interface DatabaseSettings {
+  readonly database: string;
+  readonly replication?: Replication;
+  /** The number of owners that the database should have. Backups of releases before 0.5.0 lack it. */
+  readonly n_wanted?: number;
+  readonly security?: SecurityObject;
+  readonly revs_limit?: number;
+  readonly purged_infos_limit?: number;
+  readonly documents?: number;
 }
 
 /** Data that no node could read. A leaf of that database may have incomplete contents, and then does not count. */

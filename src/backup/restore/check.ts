@@ -10,8 +10,7 @@ import { formatCount } from '../../reporting/counts.ts';
 import { userTemplate } from '../../sharing/names.ts';
 import { linesIn } from '../format/file.ts';
 import type { BackupGaps } from '../format/gaps.ts';
-import { type BackupLine, parseLine } from '../format/lines.ts';
-import type { DatabaseSettings } from './database.ts';
+import { type BackupLine, type DatabaseSettings, parseLine } from '../format/lines.ts';
 import type { Wish } from './options.ts';
 import { requireNoMerges, requireUserTemplate } from './templates.ts';
 

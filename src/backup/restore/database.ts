@@ -1,13 +1,12 @@
 /** Restores one database of a backup: makes it if it is missing, then fills it in batches of bounded size. */
 
 import { call, pathOf, unlessMissing } from '../../admin/database-calls.ts';
-import { patiently, type RunningNode } from '../../admin/running-node.ts';
-import type { SecurityObject } from '../../database/model.ts';
+import type { RunningNode } from '../../admin/running-node.ts';
 import { defaultSettings } from '../../database/settings.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { BackupLine } from '../format/lines.ts';
+import type { BackupLine, DatabaseSettings } from '../format/lines.ts';
 import { RestoredContents } from './attachments.ts';
 import {
   asEdit,
@@ -29,17 +28,6 @@ import { leavesTemplate, withoutMerges } from './templates.ts';
 const batchBytesMax = 4_000_000;
 const batchDocumentsMax = 1_000;
 const refusalsShownMax = 5;
-
-/** The settings as the backup has them. */
-export interface DatabaseSettings {
-  readonly database: string;
-  readonly replication?: Readonly<Record<string, unknown>>;
-  readonly n_wanted?: number;
-  readonly security?: SecurityObject;
-  readonly revs_limit?: number;
-  readonly purged_infos_limit?: number;
-  readonly documents?: number;
-}
 
 export interface Restored {
   readonly name: string;
@@ -167,7 +155,7 @@ export class RestoringDatabase {
 
   #judge(documents: readonly BackedUpDocument[]): Promise<readonly Judged[]> {
     return this.#requests.inHalves(documents, {
-      send: (some) => patiently(() => judge(this.#node, this.#path, some)),
+      send: (some) => judge(this.#node, this.#path, some),
       alone: (_, error) => Promise.reject(error),
     });
   }

@@ -10,6 +10,7 @@
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
  */
 
+import { call } from '../../admin/database-calls.ts';
 import type { RunningNode } from '../../admin/running-node.ts';
 
 export type Fate =
@@ -56,7 +57,6 @@ interface Winner {
   readonly deleted: boolean;
 }
 
-const answerMsMax = 60_000;
 const underscoreMembers =
   /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
 
@@ -104,11 +104,8 @@ export async function judge(
 ): Promise<readonly Judged[]> {
   const asked = new Map<string, string[]>();
   for (const { id, revision } of documents) asked.set(id, [...(asked.get(id) ?? []), revision]);
-  const difference = await node.json<Readonly<Record<string, { readonly missing: readonly string[] }>>>(
-    'POST',
-    `${path}/_revs_diff`,
-    { timeoutMs: answerMsMax, body: Object.fromEntries(asked) },
-  );
+  type Difference = Readonly<Record<string, { readonly missing: readonly string[] }>>;
+  const difference = await call<Difference>(node, 'POST', `${path}/_revs_diff`, Object.fromEntries(asked));
   // An id such as `constructor` would find a member of every object.
   const lacking = new Map(Object.entries(difference));
   const winners = await winnersOf(node, path, [...asked.keys()]);
@@ -137,12 +134,12 @@ async function winnersOf(
   path: string,
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, Winner>> {
-  const { rows } = await node.json<{
+  const { rows } = await call<{
     readonly rows: readonly {
       readonly id?: string;
       readonly value?: { readonly rev: string; readonly deleted?: boolean } | null;
     }[];
-  }>('POST', `${path}/_all_docs`, { timeoutMs: answerMsMax, body: { keys } });
+  }>(node, 'POST', `${path}/_all_docs`, { keys });
   return new Map(
     rows.flatMap(({ id, value }) =>
       id === undefined || !value

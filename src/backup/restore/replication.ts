@@ -2,30 +2,24 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { call, pathOf } from '../../admin/database-calls.ts';
-import { patiently, type RunningNode, RunningNodeError, unlessRefused } from '../../admin/running-node.ts';
+import { type RunningNode, RunningNodeError, unlessRefused } from '../../admin/running-node.ts';
 import { withOwnerMore } from '../../leaderless/core/changing-owners.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { replicasDefault } from '../../leaderless/core/presets.ts';
 import type { ShownCluster } from '../../overview/core/status-answers.ts';
+import type { DatabaseSettings, Replication } from '../format/lines.ts';
 
 const timeoutMs = 10_000;
 
 type Counts = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
-export type Replication = Readonly<Record<string, unknown>>;
-
-interface BackedUp {
-  readonly replication?: Replication;
-  /** The number of owners that the database should have. Backups of releases before 0.5.0 lack it. */
-  readonly n_wanted?: number;
-}
 
 /** A restore into a larger cluster is a way of growing, so the counts are those that the database would have after growing in place. */
 export async function grownReplication(
   node: RunningNode,
-  { n_wanted: wanted = replicasDefault, replication = {} }: BackedUp,
+  { n_wanted: wanted = replicasDefault, replication = {} }: DatabaseSettings,
 ): Promise<Replication> {
   if (typeof replication.n !== 'number' || replication.n >= wanted) return replication;
-  const { nodes } = await patiently(() => node.json<ShownCluster>('GET', '/_cluster?limit=0', { timeoutMs }));
+  const { nodes } = await call<ShownCluster>(node, 'GET', '/_cluster?limit=0');
   const voters = nodes.filter(({ kind }) => kind === 'voter').length;
   let grown = replication as Replication & Counts;
   while (grown.n < Math.min(wanted, voters)) grown = withOwnerMore(grown);

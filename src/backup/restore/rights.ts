@@ -18,8 +18,9 @@ import type { SecurityObject } from '../../database/model.ts';
 import { adminsOnly } from '../../database/settings.ts';
 import { isClosedByRestore } from '../../database/unfinished-restores.ts';
 import { hasManagers } from '../../sharing/rights.ts';
+import type { DatabaseSettings } from '../format/lines.ts';
 import type { RestoreNotes } from './journal.ts';
-import { type Original, templateOf } from './templates.ts';
+import { templateOf } from './templates.ts';
 
 const closedCopy: SecurityObject = { ...adminsOnly, tercet_managers: { names: [], roles: [] } };
 
@@ -33,7 +34,7 @@ export interface RightsOutcome {
 interface RightsOptions {
   readonly name: string;
   readonly restoreNotes: RestoreNotes;
-  readonly settings: Original;
+  readonly settings: DatabaseSettings;
   /** Undefined: the whole database is restored. */
   readonly ids: ReadonlySet<string> | undefined;
 }

@@ -8,20 +8,12 @@ import type { RunningNode } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { perUserSettings } from '../../config/per-user-settings.ts';
 import { templatesDatabase } from '../../database/databases.ts';
-import type { SecurityObject } from '../../database/model.ts';
 import { databaseOf, isNamedAfter, userOf } from '../../per-user/ownership.ts';
 import { parseSharedName, userTemplate } from '../../sharing/names.ts';
-import type { Replication } from './replication.ts';
-
-/** A database as the backup has it. */
-export interface Original {
-  readonly database: string;
-  readonly security?: SecurityObject;
-  readonly replication?: Replication;
-}
+import type { DatabaseSettings, Replication } from '../format/lines.ts';
 
 /** The template that holds under this name, in the cluster of the original. */
-export function templateOf({ database, security }: Original, name = database): string | undefined {
+export function templateOf({ database, security }: DatabaseSettings, name = database): string | undefined {
   // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
   const user = security?.members.names.find((member) => isNamedAfter(database, member));
   const prefix = user
@@ -31,7 +23,7 @@ export function templateOf({ database, security }: Original, name = database): s
 }
 
 /** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
-export function leavesTemplate(original: Original, copy: string): boolean {
+export function leavesTemplate(original: DatabaseSettings, copy: string): boolean {
   const template = templateOf(original);
   return template !== undefined && template !== templateOf(original, copy);
 }
@@ -52,7 +44,7 @@ function merges({ resolver }: Replication): boolean {
  */
 export async function requireUserTemplate(
   node: RunningNode,
-  original: Original,
+  original: DatabaseSettings,
   name: string,
 ): Promise<void> {
   if (templateOf(original, name) !== userTemplate || !merges(original.replication ?? {})) return;
@@ -71,7 +63,7 @@ export async function requireUserTemplate(
 /** For a copy that has an open conflict. A database that exists keeps its resolver, also outside of the template. @throws OptionsError */
 export async function requireNoMerges(
   node: RunningNode,
-  original: Original,
+  original: DatabaseSettings,
   copy: string,
   conflictId: string,
 ): Promise<void> {
