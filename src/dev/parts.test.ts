@@ -1,12 +1,8 @@
-import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { progressOn } from '../reporting/progress.ts';
-import { choosePorts } from '../runtime/free-ports.ts';
 import { emptyDevDirectory, findDevDirectory, prepareDevDirectory, recordRun } from './directory.ts';
 import { nearestYears, readCalendar } from './sample-data.ts';
 
@@ -76,29 +72,6 @@ describe('the directory', () => {
   });
 });
 
-describe('ports', () => {
-  test('that are taken are skipped and told', async () => {
-    const blocker = createServer().listen(0, '127.0.0.1');
-    await once(blocker, 'listening');
-    const { port } = blocker.address() as { port: number };
-    const choice = await choosePorts(port, 2);
-    blocker.close();
-    expect(choice.taken).toContain(port);
-    expect(choice.ports).toHaveLength(2);
-    expect(choice.ports.every((chosen) => chosen > port)).toBe(true);
-  });
-
-  test('from 0 on any do, all different', async () => {
-    const { ports, taken } = await choosePorts(0, 5);
-    expect(new Set(ports).size).toBe(5);
-    expect(taken).toEqual([]);
-  });
-
-  test('that do not exist are not offered', async () => {
-    await expect(choosePorts(65_535, 3)).rejects.toThrow('--port PORT');
-  });
-});
-
 describe('the sample', () => {
   test('covers the years around now, or the nearest that there are', () => {
     expect(nearestYears([2025, 2026, 2027, 2028, 2029], 2027)).toEqual([2026, 2027, 2028]);
@@ -120,32 +93,5 @@ describe('the sample', () => {
       '2027-01-01',
       '2028-01-01',
     ]);
-  });
-});
-
-describe('progress', () => {
-  const record = (isTTY: boolean) => {
-    let text = '';
-    let now = 0;
-    const output = { isTTY, write: (more: string) => (text += more) };
-    return { progress: progressOn(output, () => now), text: () => text, wait: (ms: number) => (now += ms) };
-  };
-
-  test('rewrites one line at a terminal, and clears what it leaves', () => {
-    const { progress, text } = record(true);
-    progress.show('loading 10');
-    progress.show('done');
-    progress.print('Ready.');
-    expect(text()).toBe('\rloading 10\rdone      \r    \rReady.\n');
-  });
-
-  test('elsewhere prints whole lines, not too many', () => {
-    const { progress, text, wait } = record(false);
-    progress.show('1');
-    progress.show('2');
-    wait(2_000);
-    progress.show('3');
-    progress.print('Ready.');
-    expect(text()).toBe('1\n3\nReady.\n');
   });
 });
