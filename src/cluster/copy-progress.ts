@@ -7,9 +7,8 @@
 
 import { isPulled } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
-import { messages } from '../peers/messages.ts';
-import { askPeer, isObject } from '../peers/peer-json.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
+import { json } from '../peers/json-shapes.ts';
+import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import {
   answerMsMax,
   changesLeftMax,
@@ -27,6 +26,29 @@ import type { ClusterMember, CopyProgressService, FillingDatabase } from '../ser
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
+
+const [attempt, isSo] = [json.string.optional(), json.oneOf(true).optional()];
+const extent = json.objectOf<Extent>({
+  database: json.string,
+  place: json.number,
+  error: json.string.optional(),
+  passedOver: json.object({ text: json.string, isMissing: json.boolean }).optional(),
+  isOwn: isSo,
+  isNeeded: isSo,
+});
+
+/** replication/extents.ts explains the requests, and departures.ts answers them. */
+export const departureMessage = declareRequest('departure', {
+  request: json.union('op', {
+    extent: { region: json.string.optional(), leaves: isSo, attempt },
+    copied: { from: json.string, isAsked: isSo },
+    applied: {},
+    close: { attempt },
+    open: { attempt },
+  }),
+  response: json.object({ extents: json.array(extent) }),
+  timeoutMs: answerMsMax,
+});
 
 /** The region of a node: the id of its group, the names of its voters, and which of them leads. */
 export interface RegionOfNode {
@@ -46,7 +68,7 @@ export interface CopyProgressContext {
   readonly applied: () => number;
   /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
   readonly region: () => RegionOfNode | undefined;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   /** How far this node has copied the databases of a peer. */
   readonly copiedFrom: (peer: string) => readonly {
     readonly database: string;
@@ -163,9 +185,9 @@ export class NodeCopyProgress implements CopyProgressService {
     }
   }
 
-  async ask(peer: string, question: Question, timeoutMs = answerMsMax): Promise<Extents> {
-    const answer = await askPeer(this.#context.transport, peer, messages.departure, question, timeoutMs);
-    return Array.isArray(answer?.extents) ? answer.extents.filter(isExtent) : undefined;
+  async ask(peer: string, question: Question, timeoutMs?: number): Promise<Extents> {
+    const answer = await tryRequestPeer(this.#context.transport, peer, departureMessage, question, timeoutMs);
+    return answer?.extents;
   }
 
   async #copiedHere(peer: string): Promise<ReadonlyMap<string, Extent>> {
@@ -223,8 +245,4 @@ export class NodeCopyProgress implements CopyProgressService {
 function placeOf(sequence: string): number {
   const token = parsePosition(sequence);
   return token.kind === 'position' ? token.position.place : 0;
-}
-
-function isExtent(value: unknown): value is Extent {
-  return isObject(value) && typeof value.database === 'string' && Number.isSafeInteger(value.place);
 }

@@ -75,6 +75,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
       inbox: inboxes.get(self)!,
       transport: {
         linkState: () => ({ kind: 'up' as const, sinceMs: 0 }),
+        reportMalformed: (error: Error) => expect.unreachable(error.message),
         request: async (peer: string, kind: number, bytes: Uint8Array) => {
           if (peer !== 'n1' && copies[peer] === undefined)
             throw new PeerRequestError('timed_out', 'unknown', peer);

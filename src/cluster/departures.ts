@@ -3,10 +3,9 @@
 import { someNames } from '../database/some-names.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { jsonBytes, objectIn } from '../peers/peer-json.ts';
+import type { ValueOf } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { type Extent, pollMs, type Question } from '../replication/extents.ts';
+import { type Extent, pollMs } from '../replication/extents.ts';
 import {
   foresee,
   isNeededByRegion,
@@ -25,7 +24,7 @@ import type { Random } from '../runtime/ports.ts';
 import { eachSideBySide } from '../runtime/side-by-side.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
 import type { Departures, OwnersService } from '../services/services.ts';
-import type { CopyProgressContext, NodeCopyProgress } from './copy-progress.ts';
+import { type CopyProgressContext, departureMessage, type NodeCopyProgress } from './copy-progress.ts';
 
 /** The owners of so many leaderless databases are asked at the same time. */
 const askedAtOnce = 64;
@@ -51,9 +50,9 @@ export class NodeDepartures implements Departures {
 
   constructor(context: DeparturesContext) {
     this.#context = context;
-    context.inbox.answer(messages.departure, async (_, bytes) =>
-      jsonBytes({ extents: await this.#answer(objectIn(bytes) as Question) }),
-    );
+    context.inbox.answer(departureMessage, async (_, question) => ({
+      extents: await this.#answer(question),
+    }));
   }
 
   isLeaving(): boolean {
@@ -125,7 +124,7 @@ export class NodeDepartures implements Departures {
     return owned;
   }
 
-  async #answer(question: Question): Promise<readonly Extent[]> {
+  async #answer(question: ValueOf<typeof departureMessage.request>): Promise<readonly Extent[]> {
     const { clock, copyProgress, gate, storeLiveTexts } = this.#context;
     switch (question.op) {
       case 'close': {

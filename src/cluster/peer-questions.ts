@@ -2,15 +2,25 @@
 
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { json } from 'node:stream/consumers';
+import { json as readJson } from 'node:stream/consumers';
 import { nodeUrl, type Peer } from '../config/config.ts';
-import { type CommittedMembership, readMembership } from '../log/group/removal.ts';
+import { type CommittedMembership, committedMembershipShape } from '../log/group/removal.ts';
+import { type JsonShape, json } from '../peers/json-shapes.ts';
 import type { ConnectOptionsSource } from '../runtime/certificates.ts';
 import { lookup } from '../runtime/name-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
 
 const waitMs = 1_000;
 const attemptsMax = 8;
+
+const welcomeShape = json.object({ uuid: json.string, vendor: json.object({ name: json.oneOf('Tercet') }) });
+const maybeText = json.string.nullable().optional();
+const nodesShape = json.object({
+  node: json.string,
+  nodes: json.array(json.object({ name: json.string, url: maybeText })),
+});
+const membershipShape = json.object({ membership: committedMembershipShape });
+const leaderShape = json.object({ node: json.string, leader: maybeText });
 
 export interface Asker {
   readonly clock: Clock;
@@ -27,11 +37,7 @@ export async function askAgain<Answer>(ask: () => Promise<Answer | undefined>): 
 
 /** The cluster uuid that a peer shows at `GET /`; undefined when it does not answer in time or is something else. */
 export async function askPeerUuid(url: string, asker: Asker): Promise<string | undefined> {
-  const { uuid, vendor } = (await ask(`${url}/`, {}, asker)) as {
-    uuid?: unknown;
-    vendor?: { name?: unknown };
-  };
-  return typeof uuid === 'string' && vendor?.name === 'Tercet' ? uuid : undefined;
+  return (await ask(`${url}/`, {}, asker, welcomeShape))?.uuid;
 }
 
 /**
@@ -43,11 +49,12 @@ export async function askForNodes(
   proof: Readonly<Record<string, string>>,
   asker: Asker,
 ): Promise<readonly Peer[] | undefined> {
-  const { node, nodes } = (await ask(`${url}/_cluster`, proof, asker)) as { node?: unknown; nodes?: unknown };
-  if (typeof node !== 'string' || !Array.isArray(nodes)) return undefined;
-  const shown = nodes.flatMap((each: Partial<Peer>) => {
-    const known = typeof each?.url === 'string' ? nodeUrl(each.url) : undefined;
-    return typeof each?.name === 'string' && known !== undefined ? [{ name: each.name, url: known }] : [];
+  const answer = await ask(`${url}/_cluster`, proof, asker, nodesShape);
+  if (answer === undefined) return undefined;
+  const { node, nodes } = answer;
+  const shown = nodes.flatMap((each) => {
+    const known = typeof each.url === 'string' ? nodeUrl(each.url) : undefined;
+    return known === undefined ? [] : [{ name: each.name, url: known }];
   });
   // The node answers at this URL, whatever it believes about its own address.
   return [...shown.filter(({ name }) => name !== node), { name: node, url }];
@@ -59,8 +66,7 @@ export async function askForMembership(
   proof: Readonly<Record<string, string>>,
   asker: Asker,
 ): Promise<CommittedMembership | undefined> {
-  const { membership } = (await ask(`${url}/_cluster`, proof, asker)) as { membership?: unknown };
-  return readMembership(membership);
+  return (await ask(`${url}/_cluster`, proof, asker, membershipShape))?.membership;
 }
 
 /**
@@ -71,23 +77,20 @@ export async function askForLeader(
   proof: Readonly<Record<string, string>>,
   asker: Asker,
 ): Promise<string | null | undefined> {
-  const { leader, node } = (await ask(`${url}/_cluster`, proof, asker)) as {
-    leader?: unknown;
-    node?: unknown;
-  };
-  if (typeof node !== 'string') return undefined;
-  return typeof leader === 'string' ? leader : null;
+  const answer = await ask(`${url}/_cluster`, proof, asker, leaderShape);
+  return answer && (answer.leader ?? null);
 }
 
 /**
- * Returns an empty object if no JSON object came in time. A peer that is not there yet is the ordinary case: nodes of a new cluster
+ * Returns undefined if no JSON of that shape came in time. A peer that is not there yet is the ordinary case: nodes of a new cluster
  * start one after the other. `fetch` is not used, because nodes would start a tenth later for it.
  */
-function ask(
+function ask<Answer>(
   url: string,
   headers: Readonly<Record<string, string>>,
   { clock, trust }: Asker,
-): Promise<object> {
+  shape: JsonShape<Answer>,
+): Promise<Answer | undefined> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? httpsRequest : httpRequest;
     const request = send(url, {
@@ -99,11 +102,11 @@ function ask(
     const cancel = clock.after(waitMs, () => request.destroy());
     const end = (value?: unknown) => {
       cancel();
-      resolve(typeof value === 'object' && value !== null ? value : {});
+      resolve(shape.fits(value) ? value : undefined);
     };
     request.on('error', () => end());
     request.once('response', (answer) => {
-      json(answer).then(end, () => end());
+      readJson(answer).then(end, () => end());
     });
     request.end();
   });

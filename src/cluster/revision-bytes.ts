@@ -9,11 +9,21 @@
 
 import type { WholeRevision } from '../database/reading/whole-documents.ts';
 import { type Revision, revisionOf } from '../document/graph/revision.ts';
+import { json } from '../peers/json-shapes.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
 import { GarbageError } from '../peers/peer-frames.ts';
 
 const flag = { deleted: 1, attachments: 2, whole: 4, parents: 8, stamp: 16, marks: 32 } as const;
 const hexId = /^[0-9a-f]{32}$/;
+const attachmentsShape = json.array(
+  json.objectOf<WholeRevision['attachments'][number]>({
+    kind: json.oneOf('stored'),
+    name: json.string,
+    contentType: json.string,
+    blob: json.object({ blob: json.string, digest: json.string, length: json.number }),
+    revpos: json.number.optional(),
+  }),
+);
 
 /** A revision whose size is known, so that a writer can be made for it. */
 export interface PreparedRevision {
@@ -34,7 +44,7 @@ export function prepareRevision(
   isOldest: boolean,
 ): PreparedRevision {
   const { attachments: edits, body, id, parents = [], stamp } = revision;
-  const attachments = edits.length === 0 ? undefined : Buffer.from(JSON.stringify(edits));
+  const attachments = edits.length === 0 ? undefined : attachmentsShape.encode(edits);
   const marks = isOldest || revision.marks === undefined ? undefined : Buffer.from(revision.marks);
   const idBytes = ids.reduce((sum, each) => sum + 17 + each.length, 0);
   const parentBytes = parents.reduce((sum, parent) => sum + 2 + 3 * parent.length, 0);
@@ -86,7 +96,8 @@ export function readRevision(reader: ByteReader): { revision: WholeRevision; isW
   }
   const first = ids[0];
   if (first === undefined || start < ids.length) throw new GarbageError('a revision without its path');
-  const attachments = (flags & flag.attachments) === 0 ? [] : readAttachments(reader);
+  const attachments =
+    (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
   const revision: Revision = revisionOf(start, first);
   const parents = (flags & flag.parents) === 0 ? undefined : readParents(reader);
   const stamp =
@@ -106,14 +117,4 @@ function readText(reader: ByteReader): string {
 
 function readParents(reader: ByteReader): readonly Revision[] {
   return reader.utf8s(reader.u16()) as Revision[];
-}
-
-function readAttachments(reader: ByteReader): WholeRevision['attachments'] {
-  try {
-    return JSON.parse(readText(reader)) as WholeRevision['attachments'];
-  } catch (error) {
-    if (error instanceof SyntaxError)
-      throw new GarbageError('attachments that are no JSON', { cause: error });
-    throw error;
-  }
 }

@@ -69,7 +69,7 @@ export interface OpenReplicasOptions {
   readonly store: Store;
   readonly self: string;
   readonly peers: () => readonly string[];
-  readonly transport: Pick<PeerTransport, 'send' | 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'send' | 'request' | 'reportMalformed' | 'linkState'>;
   readonly inbox: Inbox;
   readonly clock: Clock;
   readonly random: Random;

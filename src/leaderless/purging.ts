@@ -6,10 +6,8 @@
 import type { PurgeOutcome } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
-import { messages } from '../peers/messages.ts';
-import { PeerRequestError } from '../peers/peer-link.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
-import { decodeAnswer, encodeQuestion } from './messages/questions.ts';
+import { type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { replicaQuestionMessage } from './messages/questions.ts';
 import type { Liveness } from './owners/liveness.ts';
 
 export interface Purging {
@@ -21,10 +19,8 @@ export interface Purging {
   readonly request: ReadonlyMap<string, readonly string[]>;
   readonly here: () => Promise<PurgeOutcome>;
   readonly liveness: Pick<Liveness, 'isSuspected'>;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
 }
-
-const answerMsMax = 5_000;
 
 /**
  * Resolves with the revisions that any of the replicas purged.
@@ -57,17 +53,9 @@ async function purgeOn(
   node: string,
   { identity, request, transport }: Purging,
 ): Promise<PurgeOutcome | undefined> {
-  const question = encodeQuestion({ op: 'purge', identity, request: [...request] });
-  try {
-    const bytes = await transport.request(node, messages.replicaQuestion.kind, question, {
-      timeoutMs: answerMsMax,
-    });
-    const answer = decodeAnswer(bytes);
-    return answer.kind === 'purged' ? new Map(answer.purged as [string, Revision[]][]) : undefined;
-  } catch (error) {
-    if (error instanceof PeerRequestError) return undefined;
-    throw error;
-  }
+  const question = { op: 'purge', identity, request: [...request] } as const;
+  const answer = await tryRequestPeer(transport, node, replicaQuestionMessage, question);
+  return answer?.kind === 'purged' ? new Map(answer.purged) : undefined;
 }
 
 function union(outcomes: readonly PurgeOutcome[]): PurgeOutcome {

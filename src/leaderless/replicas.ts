@@ -8,7 +8,7 @@ import { someNames } from '../database/some-names.ts';
 import { purgeInTurn } from '../database/writing/local-writes.ts';
 import type { QuorumWish } from '../database/writing/writes.ts';
 import { failure, noDatabase } from '../errors/errors.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { PeerRequester } from '../peers/typed-requests.ts';
 import type {
   ComparedReplica,
   LeaderlessFigures,
@@ -45,7 +45,7 @@ import type { WriteRoundPorts } from './quorums/write-round.ts';
 /** The parts that exist once everything is open. */
 export interface ReplicasParts extends RoundParts {
   readonly hints: HintStore;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly antiEntropy: AntiEntropy;
   readonly rejoining: Rejoining;
 }

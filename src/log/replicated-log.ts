@@ -23,6 +23,7 @@ import type { NodeGroups } from './group/node-groups.ts';
 import { removedText } from './group/removal.ts';
 import { groupDefaults } from './group/settings.ts';
 import type { LeadershipContext } from './leadership.ts';
+import { clusterStateMessage, regionStateMessage } from './state-transfer/codec.ts';
 import { StateSource, stateSourceDefaults } from './state-transfer/source.ts';
 import { StateTarget, type StateTargetContext } from './state-transfer/target.ts';
 import { CommandLog } from './writes/command-log.ts';
@@ -31,13 +32,13 @@ import { ForwardedEdits, type ForwardedEditsContext } from './writes/forwarded-e
 const logs = {
   cluster: {
     number: clusterGroup,
-    state: messages.clusterState,
+    state: clusterStateMessage,
     edits: messages.clusterEdits,
     whileClosed: 'The node is starting.',
   },
   region: {
     number: regionGroup,
-    state: messages.regionState,
+    state: regionStateMessage,
     edits: messages.regionEdits,
     whileClosed: 'This node is entering its region; try again.',
   },
@@ -95,7 +96,7 @@ export class ReplicatedLog {
       tickMs: settings?.tickMs ?? groupDefaults.tickMs,
       onWrite: () => transport.noteWrite(),
     });
-    inbox.answer(logs[name].state, (from, bytes) => this.#opened?.source.serve(from, bytes));
+    inbox.answer(logs[name].state, (from, request) => this.#opened?.source.serve(from, request));
     inbox.answer(logs[name].edits, (_, bytes) => this.#opened?.forwarded.serve(bytes));
     inbox.onGone((peer) => {
       this.#opened?.forwarded.peerGone(peer);
@@ -123,13 +124,11 @@ export class ReplicatedLog {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
     const { edits, number, state } = logs[this.#name];
-    const asking = (kind: number) => (peer: string, bytes: Uint8Array, timeoutMs: number) =>
-      transport.request(peer, kind, bytes, { timeoutMs });
     const onDefect = (error: unknown) =>
       log.error({ err: error }, `a defect in the log of the ${this.#name}`);
     const held = { ...context, ...content, onDefect, catalog: content.stateMachine, group: () => this.group };
     const source = new StateSource({ ...held, settings: stateSourceDefaults });
-    const target = new StateTarget({ ...held, request: asking(state.kind) });
+    const target = new StateTarget({ ...held, message: state });
     const group = await openGroup({
       ...held,
       number,
@@ -139,7 +138,7 @@ export class ReplicatedLog {
     const forwarded = new ForwardedEdits({
       ...held,
       databases: () => databases,
-      request: asking(edits.kind),
+      request: (peer, bytes, timeoutMs) => transport.request(peer, edits.kind, bytes, { timeoutMs }),
       leader: () => group.standing().leader,
       requireLeading: () => this.commands.requireLeading(),
       onLeaderChange: (listener) => group.onChange(listener),

@@ -18,41 +18,42 @@ import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { keepLaterLocal, type LocalDocument } from '../database/local-documents.ts';
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
+import { json, type ValueOf } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
+import { declareRequest, tryRequestPeer } from '../peers/typed-requests.ts';
 import type { WantedRevisions } from '../replicator/endpoint.ts';
 import { missingHere } from '../replicator/local-endpoint.ts';
 import type { RoamingClients } from '../services/services.ts';
 import type { Strategies } from '../services/strategy.ts';
 import type { LinkedPeer } from './links/linked-peer.ts';
 
-/** Longer than any healthy node of a region needs, and short enough for a client that waits. */
-const answerMsMax = 500;
+type Message = ValueOf<typeof messageShape>;
+type Version = NonNullable<Message['version']>;
+
+const messageShape = json.object({
+  /** The identity that the database has on all nodes; its name when no group created it. */
+  identity: json.string,
+  /** The id of a local document. */
+  id: json.string.optional(),
+  /** The sender's version of the document; absent in a question. It has no body when the document is deleted. */
+  version: json.object({ revision: json.string, body: json.string.optional() }).optional(),
+  /** The sequence of the sender's feed up to which the receiver has everything. */
+  caughtUp: json.string.optional(),
+});
+
+const checkpointMessage = declareRequest('checkpoint', {
+  request: messageShape,
+  response: messageShape,
+  // Longer than any healthy node of a region needs, and short enough for a client that waits.
+  timeoutMs: 500,
+});
 
 export interface PeersOfClientsOptions {
   readonly databases: Databases;
   readonly inbox: Inbox;
-  readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly peers: () => readonly LinkedPeer[];
   readonly strategies: Strategies;
-}
-
-interface Version {
-  readonly revision: string;
-  /** Absent when the document is deleted. */
-  readonly body?: string;
-}
-
-interface Message {
-  /** The identity that the database has on all nodes; its name when no group created it. */
-  readonly identity: string;
-  /** The id of a local document. */
-  readonly id?: string;
-  /** The sender's version of the document; absent in a question. */
-  readonly version?: Version;
-  /** The sequence of the sender's feed up to which the receiver has everything. */
-  readonly caughtUp?: string;
 }
 
 export class PeersOfClients implements RoamingClients {
@@ -60,9 +61,7 @@ export class PeersOfClients implements RoamingClients {
 
   constructor(options: PeersOfClientsOptions) {
     this.#options = options;
-    options.inbox.answer(messages.checkpoint, async (_, bytes) =>
-      jsonBytes(await this.#serve(objectIn(bytes) as unknown as Message)),
-    );
+    options.inbox.answer(checkpointMessage, (_, message) => this.#serve(message));
   }
 
   async fetchMissing(database: Database, wanted: WantedRevisions): Promise<void> {
@@ -119,7 +118,7 @@ export class PeersOfClients implements RoamingClients {
 
   /** Undefined when the peer does not answer in time. */
   #askOne(peer: string, message: Message): Promise<Message | undefined> {
-    return askPeer(this.#options.transport, peer, messages.checkpoint, message, answerMsMax);
+    return tryRequestPeer(this.#options.transport, peer, checkpointMessage, message);
   }
 
   /** Undefined for a database whose local documents a log replicates. */

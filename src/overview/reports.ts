@@ -6,23 +6,33 @@
  */
 
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
+import { json } from '../peers/json-shapes.ts';
+import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { within } from '../runtime/within.ts';
 import type { Services } from '../services/services.ts';
 import type { ReportWish } from '../services/watching.ts';
-import type { Overview, OverviewNode, Report } from './core/overview.ts';
+import type { ClusterEvent } from './core/events.ts';
+import type { Health, Overview, OverviewNode, Report } from './core/overview.ts';
 
 const waitMs = 300;
-/** A node counts as silent once it has left a question open for so long. */
-const answerMsMax = 1_200;
 const reportAgeMsMax = 2_500;
+
+const reportMessage = declareRequest('report', {
+  request: json.objectOf<ReportWish>({ limit: json.number.optional(), events: json.number.optional() }),
+  // Clients get these parts as they came. An odd figure must not hide a node from its operator.
+  response: json.objectOf<Report>({
+    cluster: json.partOf<Report['cluster']>({}),
+    health: json.partOf<Health>({}).optional(),
+    events: json.array(json.partOf<ClusterEvent>({})).optional(),
+  }),
+  // A node counts as silent once it has left a question open for so long.
+  timeoutMs: 1_200,
+});
 
 interface ReportsContext extends Pick<Services, 'node' | 'region'> {
   readonly inbox: Inbox;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly clock: Clock;
   readonly own: (wish: ReportWish) => Promise<Report>;
 }
@@ -40,9 +50,7 @@ export class Reports {
 
   constructor(context: ReportsContext) {
     this.#context = context;
-    context.inbox.answer(messages.report, async (_, bytes) =>
-      jsonBytes(await context.own(objectIn(bytes) as ReportWish)),
-    );
+    context.inbox.answer(reportMessage, (_, wish) => context.own(wish));
   }
 
   readonly overview = async (wish: ReportWish): Promise<Overview> => {
@@ -70,7 +78,7 @@ export class Reports {
 
   async #other(name: string, url: string | null, wish: ReportWish): Promise<OverviewNode> {
     const { clock, node, region, transport } = this.#context;
-    const asking = askPeer<Report>(transport, name, messages.report, wish, answerMsMax).then((report) => {
+    const asking = tryRequestPeer(transport, name, reportMessage, wish).then((report) => {
       const outcome = { report, limit: wish.limit, endedAt: clock.monotonic() };
       this.#last.set(name, outcome);
       return outcome;

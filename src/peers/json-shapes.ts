@@ -119,8 +119,8 @@ export const json = {
   boolean: satisfying((value) => typeof value === 'boolean', 'a boolean'),
   oneOf,
   satisfying,
-  /** Any string: a later release may know more names than `Name` has. */
-  openEnum: <Name extends string>() => shapeOf<Name>(string.findMismatch),
+  /** Any string. For a branded string, and for names of which a later release may know more. */
+  stringOf: <Text extends string>() => shapeOf<Text>(string.findMismatch),
   array: <Item>(item: JsonShape<Item>) => arrayWith<readonly Item[]>([], item),
   tuple: <Items extends unknown[]>(...items: { [At in keyof Items]: JsonShape<Items[At]> }) =>
     arrayWith<Readonly<Items>>(items),

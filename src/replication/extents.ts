@@ -26,9 +26,9 @@ export type Extents = readonly Extent[] | undefined;
 
 export type ProgressQuestion =
   /** What do you have? `region` is that of the node that asks, whose replicas need not be compared. */
-  | { readonly op: 'extent'; readonly region?: string | undefined; readonly leaves?: undefined }
+  | { readonly op: 'extent'; readonly region?: string | undefined }
   /** How far have you copied this node? `isAsked`: another node of the region asks, because this one leads. */
-  | { readonly op: 'copied'; readonly from: string; readonly isAsked?: true }
+  | { readonly op: 'copied'; readonly from: string; readonly isAsked?: true | undefined }
   /** How far have you applied the cluster's log? */
   | { readonly op: 'applied' };
 

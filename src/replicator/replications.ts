@@ -3,9 +3,8 @@
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
+import { json } from '../peers/json-shapes.ts';
+import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import type { ActiveTask, Principal, Replications } from '../services/services.ts';
 import type { Refusal } from './endpoint.ts';
 import type { JobEnd } from './job.ts';
@@ -24,7 +23,7 @@ export interface ReplicationsOptions
   extends Omit<SchedulerOptions, 'jobsMax' | 'turnMs' | 'localIdentity' | 'onRefused'>,
     Omit<ReplicatorDocumentsOptions, 'scheduler'> {
   readonly inbox: Inbox;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   /** The number of jobs that run at once. Default 500. */
   readonly jobsMax?: number;
   /** The time that a continuous job may run while others wait. Default one minute. */
@@ -42,10 +41,22 @@ interface Lists {
   readonly tasks: readonly ActiveTask[];
 }
 
-type Question = { readonly list: keyof Lists; readonly withEnded: boolean } | { readonly trial: Body };
-
-/** A list lacks the rows of a node that takes longer. */
-const answerMsMax = 2_000;
+const replicationsMessage = declareRequest('replications', {
+  /** Has either `list` and `withEnded`, or the document of a replication whose ends the node is to try. */
+  request: json.object({
+    list: json.oneOf('documents', 'jobs', 'tasks').optional(),
+    withEnded: json.boolean.optional(),
+    trial: json.partOf<Body>({}).optional(),
+  }),
+  /** Has the list, or the result of the trial. Clients get both as they came. */
+  response: json.objectOf<Partial<Lists>>({
+    documents: json.array(json.object({ doc_id: json.string })).optional(),
+    jobs: json.array(json.partOf<object>({})).optional(),
+    tasks: json.array(json.partOf<ActiveTask>({})).optional(),
+  }),
+  // A list lacks the rows of a node that takes longer.
+  timeoutMs: 2_000,
+});
 
 export interface NodeReplications extends Replications {
   readonly scheduler: Scheduler;
@@ -80,12 +91,11 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
     jobs.flatMap((job) => taskView(job, self) ?? []);
   const tryHere = (body: Body) => tryEnds(parseReplicationRequest(body), { ...options, localIdentity });
 
-  inbox.answer(messages.replications, async (_, bytes) => {
-    const question = objectIn(bytes) as Question;
-    if ('trial' in question) return jsonBytes(await tryHere(question.trial));
-    if (question.list === 'documents') return jsonBytes({ documents: documents.ownRows(question) });
+  inbox.answer(replicationsMessage, (_, { list, trial, withEnded = false }) => {
+    if (trial !== undefined) return tryHere(trial);
+    if (list === 'documents') return { documents: documents.ownRows({ withEnded }) };
     const lasting = scheduler.jobs().filter(({ origin }) => origin.kind === 'document');
-    return jsonBytes(question.list === 'jobs' ? { jobs: jobsOf(lasting) } : { tasks: tasksOf(lasting) });
+    return list === 'jobs' ? { jobs: jobsOf(lasting) } : { tasks: tasksOf(lasting) };
   });
   const ofOthers = async <List extends keyof Lists>(list: List): Promise<Lists[List][number][]> => {
     // A witness has no documents that would tell it which nodes to ask.
@@ -94,8 +104,7 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
       ? new Set(cluster.status().members.map(({ name }) => name))
       : documents.otherRunners();
     const asked = [...nodes].filter((node) => node !== self && isInTouch(node));
-    const ask = (node: string) =>
-      askPeer<Lists>(transport, node, messages.replications, { list, withEnded }, answerMsMax);
+    const ask = (node: string) => tryRequestPeer(transport, node, replicationsMessage, { list, withEnded });
     return (await Promise.all(asked.map(ask))).flatMap((answer): Lists[List][number][] => [
       ...(answer?.[list] ?? []),
     ]);
@@ -113,9 +122,9 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
       if (dutyOf(named, options) !== 'none') return tryHere(body);
       // Another node may reach other servers than this one.
       const runner = named ?? cluster.status().leader;
-      const timeoutMs = trialMsMax + answerMsMax;
+      const timeoutMs = trialMsMax + replicationsMessage.timeoutMs;
       const answer =
-        runner && (await askPeer(transport, runner, messages.replications, { trial: body }, timeoutMs));
+        runner && (await tryRequestPeer(transport, runner, replicationsMessage, { trial: body }, timeoutMs));
       if (answer) return answer;
       throw failure(
         'service_unavailable',

@@ -3,49 +3,68 @@
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { asRefusal, PeerRefusal } from '../peers/peer-acceptor.ts';
-import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
+import { type JsonShape, json, type ValueOf } from '../peers/json-shapes.ts';
+import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { FeedMark, Mark } from '../replication/session-marks.ts';
+import { declareRequest, type TypedMessage, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { Mark } from '../replication/session-marks.ts';
 import { markOf } from '../replication/visits.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
-
-const answerMsMax = 1_000;
 
 export interface QuestionsContext {
   readonly self: string;
   readonly databases: Databases;
   readonly leaderless: Pick<LeaderlessServices, 'place'>;
   readonly inbox: Pick<Inbox, 'answer'>;
-  readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
 }
 
-export type Holding =
+export type Holding = ValueOf<typeof sessionMarksMessage.response>;
+
+interface Asked<Question> {
+  readonly name: string;
+  readonly identity: string | undefined;
+  readonly question: Question;
+}
+
+function declarationOf<Question, Answer>(question: JsonShape<Question>, response: JsonShape<Answer>) {
+  const request = json.objectOf<Asked<Question>>({
+    name: json.string,
+    identity: json.string.optional(),
+    question,
+  });
+  return { request, response, timeoutMs: 1_000, isRepeatable: true } as const;
+}
+
+const inFeed = { feed: json.string, through: json.number, chapter: json.string.optional() };
+const mark = json.unionOf<Mark, 'kind'>('kind', {
+  place: inFeed,
+  entry: inFeed,
+  holders: { nodes: json.strings },
+});
+const holding = json.union('kind', {
   /** The replica has the data within this part of its own feed. */
-  | { readonly kind: 'holds'; readonly within: FeedMark }
+  holds: { within: json.object({ kind: json.oneOf('place', 'entry'), ...inFeed }) },
   /** The mark names the replica, which is being filled again. */
-  | { readonly kind: 'filling' }
-  | { readonly kind: 'lacks' };
+  filling: {},
+  lacks: {},
+});
+const idsWithLeaves = json.array(json.tuple(json.string, json.strings));
 
-interface Asked {
-  /** The marks all stand for the same data. */
-  readonly sessionMarks: { readonly question: readonly Mark[]; readonly answer: Holding };
-  readonly sessionLeaves: {
-    readonly question: readonly string[];
-    readonly answer: readonly (readonly [id: string, leaves: readonly string[]])[];
-  };
-}
+/** The marks all stand for the same data. */
+export const sessionMarksMessage = declareRequest('sessionMarks', declarationOf(json.array(mark), holding));
+export const sessionLeavesMessage = declareRequest(
+  'sessionLeaves',
+  declarationOf(json.strings, idsWithLeaves),
+);
 
 export class Questions {
   readonly #context: QuestionsContext;
 
   constructor(context: QuestionsContext) {
     this.#context = context;
-    this.#answer<'sessionMarks'>(messages.sessionMarks, { kind: 'lacks' }, (...asked) =>
-      this.holdingHere(...asked),
-    );
-    this.#answer<'sessionLeaves'>(messages.sessionLeaves, [], leavesOf);
+    this.#answer(sessionMarksMessage, { kind: 'lacks' }, (...asked) => this.holdingHere(...asked));
+    this.#answer(sessionLeavesMessage, [], leavesOf);
   }
 
   isInTouch(peer: string): boolean {
@@ -53,16 +72,15 @@ export class Questions {
   }
 
   /** Undefined: the peer does not answer in time. */
-  async ask<Name extends keyof Asked>(
+  async ask<Question, Answer>(
     peer: string,
-    message: Name,
+    message: TypedMessage<Asked<Question>, Answer>,
     { name }: Database,
-    question: Asked[Name]['question'],
-  ): Promise<Asked[Name]['answer'] | undefined> {
-    const { transport } = this.#context;
+    question: NoInfer<Question>,
+  ): Promise<Answer | undefined> {
     if (!this.isInTouch(peer)) return undefined;
     const asked = { name, identity: this.#identityOf(name), question };
-    return askPeer<Asked[Name]['answer']>(transport, peer, messages[message], asked, answerMsMax);
+    return tryRequestPeer(this.#context.transport, peer, message, asked);
   }
 
   /** @param marks all stand for the same data @throws TercetError when the region has no leader */
@@ -89,25 +107,18 @@ export class Questions {
     return { kind: 'holds', within: namesChapter ? markOf(database.visit()) : database.visibleMark() };
   }
 
-  #answer<Name extends keyof Asked>(
-    message: (typeof messages)[Name],
-    withoutReplica: Asked[Name]['answer'],
-    work: (database: Database, question: Asked[Name]['question']) => Promise<Asked[Name]['answer']>,
+  #answer<Question, Answer>(
+    message: TypedMessage<Asked<Question>, Answer>,
+    withoutReplica: NoInfer<Answer>,
+    work: (database: Database, question: Question) => Promise<NoInfer<Answer>>,
   ): void {
     const { databases, inbox } = this.#context;
-    inbox.answer(message, async (_from, bytes) => {
-      const { identity, name, question } = objectIn(bytes);
-      if (typeof name !== 'string' || !Array.isArray(question))
-        throw new PeerRefusal('not a question of a session');
+    inbox.answer(message, (_from, { identity, name, question }) => {
       // The data is in the successor now, and the other node must not take it for lost.
       if (databases.replication(name).past?.some((former) => former.identity === identity))
         throw new PeerRefusal('the database has been switched');
       const isHere = databases.has(name) && this.#identityOf(name) === identity;
-      try {
-        return jsonBytes(isHere ? await work(databases.get(name), question) : withoutReplica);
-      } catch (cause) {
-        throw asRefusal(cause);
-      }
+      return isHere ? work(databases.get(name), question) : withoutReplica;
     });
   }
 
@@ -117,10 +128,7 @@ export class Questions {
   }
 }
 
-async function leavesOf(
-  database: Database,
-  ids: readonly string[],
-): Promise<Asked['sessionLeaves']['answer']> {
+async function leavesOf(database: Database, ids: readonly string[]): Promise<ValueOf<typeof idsWithLeaves>> {
   // The earlier attempt of a write may still be on its way to the disk.
   await database.ensureFullCommit();
   const leaves = (id: string) => database.preview((turn) => turn.head(id)?.graph.leaves ?? []);

@@ -15,7 +15,13 @@ import type { Mark } from '../replication/session-marks.ts';
 import type { Whereabouts } from '../replication/visits.ts';
 import { pause } from '../runtime/pause.ts';
 import type { Sessions } from '../services/sessions.ts';
-import { type Holding, Questions, type QuestionsContext } from './questions.ts';
+import {
+  type Holding,
+  Questions,
+  type QuestionsContext,
+  sessionLeavesMessage,
+  sessionMarksMessage,
+} from './questions.ts';
 import { SessionRounds, type SessionRoundsContext } from './session-rounds.ts';
 
 const writeWaitMs = 1_000;
@@ -117,7 +123,7 @@ export class NodeSessions implements Sessions {
   ): Promise<void> {
     if (open.has(peer) || answers.get(peer)?.kind === 'holds') return;
     open.add(peer);
-    const told = await this.#questions.ask(peer, 'sessionMarks', database, marks);
+    const told = await this.#questions.ask(peer, sessionMarksMessage, database, marks);
     const mustFetch = told?.kind === 'holds' && database.leaderless !== undefined;
     answers.set(peer, mustFetch && !(await this.#rounds.compare(database, peer)) ? undefined : told);
     open.delete(peer);
@@ -133,7 +139,7 @@ export class NodeSessions implements Sessions {
       for (let at = 0; at < ids.length; at += idsAskedMax) {
         const told = await this.#questions.ask(
           peer,
-          'sessionLeaves',
+          sessionLeavesMessage,
           database,
           ids.slice(at, at + idsAskedMax),
         );

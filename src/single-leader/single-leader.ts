@@ -14,21 +14,11 @@ import type { WriteOptions, Writes } from '../database/writing/writes.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { LogContext, UsedLog } from '../log/replicated-log.ts';
 import { LoggedWrites } from '../log/writes/logged-writes.ts';
-import { messages } from '../peers/messages.ts';
-import { asRefusal } from '../peers/peer-acceptor.ts';
-import { jsonBytes } from '../peers/peer-json.ts';
+import { requestPeer } from '../peers/typed-requests.ts';
 import type { Strategy } from '../services/strategy.ts';
 import { bringBack } from './recovery/bringing-back.ts';
 import { RecoveredArrivals } from './recovery/recovered-arrivals.ts';
-import {
-  decodeLate,
-  decodeLateAnswer,
-  encodeLate,
-  type Late,
-  type LateAnswer,
-} from './recovery/recovery-codec.ts';
-
-const recoveryPatience = { timeoutMs: 15_000 };
+import { type Late, type LateAnswer, lateWritesMessage } from './recovery/recovery-codec.ts';
 
 export interface SingleLeaderContext
   extends Pick<LogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
@@ -80,25 +70,13 @@ export class SingleLeader implements Strategy {
       const place = await cluster.leader(leaderWaitMs);
       if (place.kind === 'none' || place.kind === 'removed') throw failure('no_leader');
       if (place.kind === 'here') return arrivals.take(late);
-      return decodeLateAnswer(
-        await transport.request(place.name, messages.lateWrites.kind, encodeLate(late), recoveryPatience),
-      );
+      return requestPeer(transport, place.name, lateWritesMessage, late);
     }
-    inbox.answer(messages.lateWrites, (_, bytes) => serveRecovery(arrivals, bytes));
+    inbox.answer(lateWritesMessage, (_, late) => arrivals.take(late));
     return async (entries, epoch) =>
       bringBack({ catalog, databases, store, log, ask }, entries, {
         epoch,
         lineage: replicated.group.status().lineage,
       });
   };
-}
-
-async function serveRecovery(arrivals: RecoveredArrivals, bytes: Uint8Array): Promise<Uint8Array> {
-  // The bytes are a view of a larger buffer. The copy can be kept until it is logged.
-  return jsonBytes(await arrivals.take(decodeLate(bytes.slice())).catch(notTaken));
-}
-
-/** The deposed leader offers refused writes again, which does no harm. Any other error is a defect. */
-function notTaken(cause: unknown): never {
-  throw asRefusal(cause);
 }

@@ -9,10 +9,9 @@ import { decodeLetter } from '../log/group/codec.ts';
 import { addressed } from '../log/group/node-groups.ts';
 import type { Entry } from '../log/group/raft/entry.ts';
 import { decodeAnswers, decodeEdits } from '../log/writes/edit-codec.ts';
-import { decodeAnswer, decodeLeaves, type Rows } from '../multi-leader/stream/codec.ts';
+import { decodeLeaves, type Rows, streamMessages } from '../multi-leader/stream/codec.ts';
 import { messages } from '../peers/messages.ts';
 import { joined } from '../peers/peer-frames.ts';
-import { objectIn } from '../peers/peer-json.ts';
 import type { TappedFrame } from '../peers/wiretap.ts';
 import { digest128 } from '../runtime/digest.ts';
 import { type MessageKind, unnamedEdit } from './core/trace.ts';
@@ -58,11 +57,14 @@ export function contentsOf({ bytes, kind, peer, question }: TappedFrame): Conten
     case messages.streamNews.kind:
       return question === undefined ? nothing : { writes: inNews(joined(bytes)) };
     case messages.streamBatch.kind:
-    case messages.streamRevisions.kind:
+    case messages.streamRevisions.kind: {
       if (question === undefined) return nothing;
+      const { request, response } =
+        streamMessages[kind === messages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
       return {
-        writes: inRows(String(objectIn(joined(question)).database), decodeAnswer(joined(bytes)).parts),
+        writes: inRows(request.decode(joined(question)).database, response.decode(joined(bytes)).parts),
       };
+    }
     default:
       return nothing;
   }
@@ -129,7 +131,7 @@ function inInserts(question: Uint8Array, answer: Uint8Array | undefined): readon
 }
 
 function inNews(bytes: Uint8Array): readonly Carried[] {
-  const { json, parts } = decodeAnswer<'streamNews'>(bytes);
+  const { json, parts } = streamMessages.streamNews.response.decode(bytes);
   const left = [...parts];
   return json.databases.flatMap(({ batch, database }) => inRows(database, left.splice(0, batch?.rows ?? 0)));
 }

@@ -4,17 +4,14 @@
  */
 
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { asRefusal } from '../peers/peer-acceptor.ts';
-import { askPeer, jsonBytes, objectIn } from '../peers/peer-json.ts';
-import type { PeerTransport } from '../peers/peer-transport.ts';
+import { json, type ValueOf } from '../peers/json-shapes.ts';
+import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import type { Random } from '../runtime/ports.ts';
 import type { Traces } from '../services/watching.ts';
 import { traceOf } from './core/assembly.ts';
-import type { ClockOffset, NodeRecord, Step, Subject, Trace } from './core/trace.ts';
+import type { ClockOffset, NodeRecord, Sighting, Step, Subject, Trace } from './core/trace.ts';
 import { Recorder, type RecorderContext } from './recorder.ts';
 
-const answerMsMax = 1_000;
 /** The shortest of several round trips counts. The write waits for them, so a far node gets only one. */
 const roundTripsMax = 4;
 const comparingUsMax = 50_000;
@@ -23,20 +20,31 @@ interface TracesContext extends RecorderContext {
   readonly self: string;
   readonly members: () => readonly { readonly name: string }[];
   readonly inbox: Inbox;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly random: Random;
 }
 
-/** With `begin` the node records, and tells its time. Without it the node gives its record. */
-interface Question {
-  readonly id: string;
-  readonly begin?: Subject;
-}
+type Question = ValueOf<typeof traceMessage.request>;
+type Answer = ValueOf<typeof traceMessage.response>;
 
-interface Answer {
-  readonly now?: number;
-  readonly record?: NodeRecord | undefined;
-}
+const subjectFields = { database: json.string, document: json.string };
+const clockOffset = json.object({ ahead: json.number, uncertainty: json.number });
+const nodeRecord = json.objectOf<NodeRecord>({
+  ...subjectFields,
+  node: json.string,
+  // A later release may record other kinds of steps.
+  sightings: json.array(json.partOf<Sighting>({ at: json.number, write: json.string.optional() })),
+  state: json.oneOf('listening', 'ended', 'cut'),
+  clocks: json.array(json.tuple(json.string, clockOffset.nullable())).optional(),
+});
+
+/** With `begin` the node records, and tells its time. Without it the node gives its record. */
+const traceMessage = declareRequest('trace', {
+  request: json.object({ id: json.string, begin: json.object(subjectFields).optional() }),
+  response: json.object({ now: json.number.optional(), record: nodeRecord.optional() }),
+  timeoutMs: 1_000,
+  isRepeatable: true,
+});
 
 export class NodeTraces implements Traces {
   readonly watchPersist: Recorder['watchPersist'];
@@ -47,13 +55,7 @@ export class NodeTraces implements Traces {
     this.#context = context;
     this.#recorder = new Recorder(context);
     this.watchPersist = this.#recorder.watchPersist;
-    context.inbox.answer(messages.trace, (_, bytes) => {
-      try {
-        return jsonBytes(this.#answer(objectIn(bytes) as unknown as Question));
-      } catch (error) {
-        throw asRefusal(error);
-      }
-    });
+    context.inbox.answer(traceMessage, (_, question) => this.#answer(question));
   }
 
   async begin(subject: Subject): Promise<string> {
@@ -110,8 +112,6 @@ export class NodeTraces implements Traces {
 
   /** Empty: the peer is silent. */
   async #ask(peer: string, question: Question): Promise<Answer> {
-    return (
-      (await askPeer<Answer>(this.#context.transport, peer, messages.trace, question, answerMsMax)) ?? {}
-    );
+    return (await tryRequestPeer(this.#context.transport, peer, traceMessage, question)) ?? {};
   }
 }

@@ -2,11 +2,11 @@
 
 import { type CopyingContext, NodeSwitchCopying } from '../cluster/switching/copying.ts';
 import type { NodeIndexes } from '../indexes/indexes.ts';
+import { liveRecordsMessage } from '../log/state-transfer/live-codec.ts';
 import { LiveSource } from '../log/state-transfer/live-source.ts';
 import { stateSourceDefaults } from '../log/state-transfer/source.ts';
 import { BaseGathering } from '../multi-leader/gathering/gathering.ts';
 import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
 import type { Parts } from '../runtime/parts.ts';
 
 interface Context extends Omit<CopyingContext, 'beginGathering' | 'indexCopy'> {
@@ -17,7 +17,7 @@ interface Context extends Omit<CopyingContext, 'beginGathering' | 'indexCopy'> {
 export function addSwitchCopying(parts: Parts, context: Context): NodeSwitchCopying {
   const { inbox, indexes } = context;
   const source = parts.add(new LiveSource({ ...context, settings: stateSourceDefaults }));
-  inbox.answer(messages.liveRecords, (from, bytes) => source.serve(from, bytes));
+  inbox.answer(liveRecordsMessage, (from, request) => source.serve(from, request));
   return parts.add(
     new NodeSwitchCopying({
       ...context,

@@ -7,7 +7,7 @@ import type { ShownCluster } from '../../src/overview/core/status-answers.ts';
 import { EventLog } from '../../src/overview/event-log.ts';
 import { Reports } from '../../src/overview/reports.ts';
 import { Inbox } from '../../src/peers/inbox.ts';
-import { PeerRequestError } from '../../src/peers/peer-link.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
 import { systemClock as clock } from '../../src/runtime/system-clock.ts';
 import { systemRandom as random } from '../../src/runtime/system-random.ts';
 import { builtMain } from '../end-to-end/build.ts';
@@ -24,9 +24,7 @@ function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode
     watching: (services) => {
       const { overview } = new Reports({
         ...{ clock, node: services.node, inbox: new Inbox(name) },
-        transport: {
-          request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'no link')),
-        },
+        transport: noPeers,
         own: async ({ limit }) => ({
           cluster: shownCluster(services, services.cluster!, limit) as ShownCluster,
         }),

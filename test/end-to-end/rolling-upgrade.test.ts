@@ -289,6 +289,8 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   await expectNothingLost(nodes, writers, 'at the end');
   await expectEqualReplicas(nodes, writers);
   await expectNoMemberLost(nodes, writers);
+  // A shape that is too strict for an older peer may only look like silence, which the checks above can outlast.
+  expect(nodes.flatMap((node) => node.output().match(/.*malformed (request|response).*/g) ?? [])).toEqual([]);
   const counts = strategies.map((database) => `${acknowledgedIn(writers, database).length} ${database}`);
   console.info(`upgraded from ${release} with these acknowledged writes: ${counts.join(', ')}`);
 }

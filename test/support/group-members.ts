@@ -168,6 +168,7 @@ export async function startMember({
   const cutTransport: GroupOptions['transport'] = {
     send: (peer, kind, bytes) => (isCut ? 'link_down' : transport.send(peer, kind, bytes)),
     request: (peer, kind, bytes, options) => transport.request(peer, kind, bytes, options),
+    reportMalformed: transport.reportMalformed,
   };
   const defects: unknown[] = [];
   const warnings: string[] = [];

@@ -5,10 +5,10 @@ import fc from 'fast-check';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import type { Replication } from '../../src/database/model.ts';
+import { liveRecordsMessage } from '../../src/log/state-transfer/live-codec.ts';
 import { LiveSource } from '../../src/log/state-transfer/live-source.ts';
 import { type StateSourceSettings, stateSourceDefaults } from '../../src/log/state-transfer/source.ts';
 import { Inbox } from '../../src/peers/inbox.ts';
-import { messages } from '../../src/peers/messages.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
@@ -52,7 +52,7 @@ export async function liveNode(
     settings: { ...stateSourceDefaults, ...settings },
   });
   const inbox = new Inbox('peer');
-  inbox.answer(messages.liveRecords, (from, bytes) => source.serve(from, bytes));
+  inbox.answer(liveRecordsMessage, (from, request) => source.serve(from, request));
   return { store, databases, database, inbox, source };
 }
 
@@ -85,7 +85,13 @@ export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fate
     throw new PeerRequestError('link_lost', 'unknown', 'the line was cut');
   };
   const onDefect = (error: unknown) => void defects.push(error);
-  return { transport: { request }, clock: hastyClock, random: systemRandom, onDefect, defects };
+  return {
+    transport: { request, reportMalformed: onDefect },
+    clock: hastyClock,
+    random: systemRandom,
+    onDefect,
+    defects,
+  };
 }
 
 const kinds = [

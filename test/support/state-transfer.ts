@@ -4,13 +4,19 @@ import type { Databases } from '../../src/database/databases.ts';
 import type { Group, StateNeed } from '../../src/log/group/group.ts';
 import { asIndex, asTerm, type Epoch, type StatePoint } from '../../src/log/group/raft/entry.ts';
 import { arrangeCluster } from '../../src/log/state-transfer/arrangement.ts';
-import { decodeRequest, type OpenedState, type StateRequest } from '../../src/log/state-transfer/codec.ts';
+import {
+  clusterStateMessage,
+  type OpenedState,
+  type StateRequest,
+} from '../../src/log/state-transfer/codec.ts';
 import {
   StateSource,
   type StateSourceSettings,
   stateSourceDefaults,
 } from '../../src/log/state-transfer/source.ts';
 import { StateTarget } from '../../src/log/state-transfer/target.ts';
+import { joined } from '../../src/peers/peer-frames.ts';
+import { noPeers } from '../../src/peers/peer-transport.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { databaseRange, keyKinds, kindOf, suffixOf } from '../../src/store/keys.ts';
@@ -79,14 +85,19 @@ export async function transfer(options: TransferOptions): Promise<Transferred> {
     ...held,
     clock: systemClock,
     arrange: (arrival) => arrangeCluster(held, arrival),
-    request: async (_peer, bytes) => {
-      const request = decodeRequest(bytes);
-      done.requests.push(request);
-      await before?.(request);
-      const answer = await source.serve('n2', bytes);
-      done.answerBytes.push(answer.length);
-      if (request.op === 'open') done.opened.push(JSON.parse(Buffer.from(answer).toString()) as OpenedState);
-      return answer;
+    message: clusterStateMessage,
+    transport: {
+      ...noPeers,
+      request: async (_peer, _kind, bytes) => {
+        const request = clusterStateMessage.request.decode(joined(bytes));
+        done.requests.push(request);
+        await before?.(request);
+        const answer = await source.serve('n2', request);
+        done.answerBytes.push(answer.length);
+        if (request.op === 'open')
+          done.opened.push(JSON.parse(Buffer.from(answer).toString()) as OpenedState);
+        return answer;
+      },
     },
   });
   target.need({ from: 'n1', atLeast: options.atLeast ?? from.catalog.appliedIndex(), scope });

@@ -3,15 +3,21 @@
 import { isPulled } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { askPeer, isObject, jsonBytes } from '../../peers/peer-json.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { json, type ValueOf } from '../../peers/json-shapes.ts';
+import { declareRequest, type PeerRequester, tryRequestPeer } from '../../peers/typed-requests.ts';
 import { awaitedSource, isFilling, type RegionPlace, type Source } from '../../replication/wholeness.ts';
 import type { ClusterMember, LeaderServices } from '../../services/services.ts';
 import type { NodeCopyProgress } from '../copy-progress.ts';
 import type { NodeStage } from './stage.ts';
 
-const answerMsMax = 2_000;
+const wholenessMessage = declareRequest('wholeness', {
+  request: json.object({}),
+  /** `regions`: the region that each node has named last, also one that is silent now; null: it has named none. */
+  response: json.object({ isWhole: json.boolean, regions: json.record(json.string.nullable()) }),
+  timeoutMs: 2_000,
+});
+
+type Answer = ValueOf<typeof wholenessMessage.response>;
 
 interface Standing {
   readonly region: string | undefined;
@@ -24,7 +30,7 @@ export interface FillSourcesContext {
   readonly databases: Pick<Databases, 'names' | 'replication'>;
   readonly copyProgress: Pick<NodeCopyProgress, 'progressFrom'>;
   readonly inbox: Pick<Inbox, 'answer'>;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
   readonly region: {
     readonly place: RegionPlace;
@@ -34,12 +40,6 @@ export interface FillSourcesContext {
     /** The last answer of each other node; undefined: it has not answered yet. */
     others(): ReadonlyMap<string, Standing | undefined>;
   };
-}
-
-interface Answer {
-  readonly isWhole: boolean;
-  /** The region that each node has named last, also one that is silent now; null: it has named none. */
-  readonly regions: Readonly<Record<string, unknown>>;
 }
 
 interface Progress extends Pick<Source, 'progress'> {
@@ -65,19 +65,21 @@ export class FillSources {
 
   constructor(context: FillSourcesContext) {
     this.#context = context;
-    context.inbox.answer(messages.wholeness, () => jsonBytes(this.#ownAnswer()));
+    context.inbox.answer(wholenessMessage, () => this.#ownAnswer());
   }
 
   /** Undefined while this node does not know the members. */
   async survey(): Promise<
     { readonly sources: readonly Source[]; readonly awaited: string | undefined } | undefined
   > {
-    const { members, self } = this.#context;
+    const { members, self, transport } = this.#context;
     if (members().length === 0) return undefined;
     const others = members().filter(({ kind, name }) => name !== self && kind !== 'witness');
     const names = [...new Set(others.map(({ name }) => name))];
     // The places are read after these answers, so that the places of a whole member stand for everything.
-    const answers = await Promise.all(names.map((name) => this.#ask(name)));
+    const answers = await Promise.all(
+      names.map((name) => tryRequestPeer(transport, name, wholenessMessage, {})),
+    );
     const sources = await Promise.all(
       names.map(async (name, at) => {
         const answer = answers[at];
@@ -139,10 +141,5 @@ export class FillSources {
       standing === undefined ? [] : [[name, standing.region ?? null]],
     );
     return { isWhole: !isFilling(stage.now), regions: Object.fromEntries(regions) };
-  }
-
-  async #ask(peer: string): Promise<Answer | undefined> {
-    const told = await askPeer(this.#context.transport, peer, messages.wholeness, {}, answerMsMax);
-    return told && { isWhole: told.isWhole === true, regions: isObject(told.regions) ? told.regions : {} };
   }
 }

@@ -9,7 +9,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
 import { pause } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
@@ -32,13 +32,13 @@ import { spend, type TokenBucket, waitMs } from '../core/token-bucket.ts';
 import { decodeComparisonAnswer, encodeComparison } from '../messages/comparison-codec.ts';
 import { bytesOf, type Delivery, type DeliveryOutcome } from '../messages/delivery.ts';
 import type { Joining } from '../messages/joining.ts';
-import { encodeQuestion, toldGrave } from '../messages/questions.ts';
+import { replicaQuestionMessage, toldGrave } from '../messages/questions.ts';
 import type { ReplicaCaller } from '../messages/replica-caller.ts';
 import type { ToldDocument } from '../messages/revision-codec.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 
 export interface ComparisonContext {
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly caller: ReplicaCaller;
   readonly delivery: Delivery;
   readonly joining: Joining;
@@ -140,11 +140,9 @@ export class Comparison {
 
   async #bury(graves: readonly Grave[]): Promise<void> {
     const { identity } = this.#set;
-    const question = encodeQuestion({ op: 'bury', identity, graves: graves.map(toldGrave) });
-    this.#pay(question.length);
-    await this.#context.transport.request(this.#peer, messages.replicaQuestion.kind, question, {
-      timeoutMs: answerMsMax,
-    });
+    const question = { op: 'bury', identity, graves: graves.map(toldGrave) } as const;
+    this.#pay(replicaQuestionMessage.request.encode(question).length);
+    await requestPeer(this.#context.transport, this.#peer, replicaQuestionMessage, question, answerMsMax);
   }
 
   async #fetch(documents: readonly NamedRevisions[]): Promise<void> {

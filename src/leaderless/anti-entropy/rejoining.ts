@@ -5,16 +5,15 @@
  */
 
 import { TercetError } from '../../errors/errors.ts';
-import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { eachSideBySide } from '../../runtime/side-by-side.ts';
 import type { FillProgress } from '../../services/leaderless-services.ts';
 import { type AskedOwner, Filling, mayFill, peersToRejoin } from '../core/rejoining.ts';
-import { decodeAnswer, encodeQuestion, type ToldStanding } from '../messages/questions.ts';
+import { replicaQuestionMessage, type ToldStanding } from '../messages/questions.ts';
 import type { Liveness } from '../owners/liveness.ts';
 import type { ReplicaSet, ReplicaSets } from '../owners/replica-sets.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
@@ -25,7 +24,7 @@ export interface RejoiningOptions {
   readonly liveness: Pick<Liveness, 'isSuspected'>;
   /** Whether the node still replays the cluster's log, and so may know the owners of long ago. */
   readonly isReplaying: () => boolean;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly clock: Clock;
   readonly log: Log;
   readonly onDefect: (error: unknown) => void;
@@ -33,7 +32,6 @@ export interface RejoiningOptions {
   readonly retryMs: number;
 }
 
-const answerMsMax = 5_000;
 /** Small databases that are filled at the same time share their frames and fsyncs. */
 const filledAtOnce = 32;
 
@@ -135,7 +133,7 @@ export class Rejoining extends BackgroundTask {
     node: string,
   ): Promise<AskedOwner & { readonly documents: number }> {
     const { sets, transport } = this.#options;
-    const told = await askStanding(transport, { peer: node, identity, timeoutMs: answerMsMax });
+    const told = await askStanding(transport, { peer: node, identity });
     const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = told ?? {};
     return { node, documents, hasLostData, isWhole, owners };
   }
@@ -143,16 +141,11 @@ export class Rejoining extends BackgroundTask {
 
 /** Undefined: the peer sent another kind of answer. @throws PeerRequestError */
 export async function askStanding(
-  transport: Pick<PeerTransport, 'request'>,
-  {
-    identity,
-    peer,
-    timeoutMs,
-  }: Readonly<Record<'identity' | 'peer', string>> & { readonly timeoutMs: number },
+  transport: PeerRequester,
+  { identity, peer }: Readonly<Record<'identity' | 'peer', string>>,
+  timeoutMs?: number,
 ): Promise<ToldStanding | undefined> {
-  const question = encodeQuestion({ op: 'standing', identity });
-  const answer = decodeAnswer(
-    await transport.request(peer, messages.replicaQuestion.kind, question, { timeoutMs }),
-  );
+  const question = { op: 'standing', identity } as const;
+  const answer = await requestPeer(transport, peer, replicaQuestionMessage, question, timeoutMs);
   return answer.kind === 'standing' ? answer : undefined;
 }

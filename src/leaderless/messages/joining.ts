@@ -7,9 +7,8 @@ import { applyTogether } from '../../database/writing/apply.ts';
 import { inTurns } from '../../database/writing/turn-cost.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { messages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { within } from '../../runtime/within.ts';
@@ -17,13 +16,13 @@ import { isLost } from '../../store/changed-on-disk.ts';
 import { graveOf, tombstonesGraph } from '../core/graves.ts';
 import { idDigestOf } from '../core/hash-buckets.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
-import { encodeQuestion, toldGrave } from './questions.ts';
+import { replicaQuestionMessage, toldGrave } from './questions.ts';
 import type { ReplicaCaller } from './replica-caller.ts';
 import type { ToldDocument } from './revision-codec.ts';
 
 export interface JoiningOptions {
   readonly self: string;
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly caller: ReplicaCaller;
   readonly clock: Clock;
   readonly log: Log;
@@ -34,7 +33,6 @@ export type JoinOutcome = 'durable' | 'rejected' | 'not_now';
 type Joinable = Pick<ReplicaSet, 'database' | 'identity'>;
 
 const contentsMsMax = 60_000;
-const buryMsMax = 5_000;
 /** How long a write waits for the other replicas to send the revision that it is based on. */
 const catchUpMsMax = 1_000;
 
@@ -77,11 +75,9 @@ export class Joining {
     const named = revisions.flatMap(({ attachments }) => attachments.map(({ blob }) => blob.blob));
     const blobs = [...new Set(named)].filter((blob) => !database.blobs.isWhole(blob));
     if (blobs.length === 0) return;
-    const question = encodeQuestion({ op: 'contents', identity, blobs });
+    const question = { op: 'contents', identity, blobs } as const;
     try {
-      await this.#options.transport.request(from, messages.replicaQuestion.kind, question, {
-        timeoutMs: contentsMsMax,
-      });
+      await requestPeer(this.#options.transport, from, replicaQuestionMessage, question, contentsMsMax);
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       this.#options.log.warn({ err: error, from }, 'contents of attachments cannot be had from a replica');
@@ -102,8 +98,8 @@ export class Joining {
     const grave = graveOf(idDigestOf(id, committedOf(database).digest), tombstonesGraph(tombstones));
     try {
       if (to === self) return (await database.leaderless?.bury([grave])) === 0;
-      const question = encodeQuestion({ op: 'bury', identity, graves: [toldGrave(grave)] });
-      await transport.request(to, messages.replicaQuestion.kind, question, { timeoutMs: buryMsMax });
+      const question = { op: 'bury', identity, graves: [toldGrave(grave)] } as const;
+      await requestPeer(transport, to, replicaQuestionMessage, question);
       return true;
     } catch (error) {
       if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;

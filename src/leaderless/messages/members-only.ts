@@ -7,7 +7,7 @@ import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 
-type Transport = Pick<PeerTransport, 'send' | 'request' | 'linkState'>;
+type Transport = Pick<PeerTransport, 'send' | 'request' | 'reportMalformed' | 'linkState'>;
 
 const reason = 'it is no member of the cluster';
 
@@ -22,6 +22,7 @@ export function membersOnly(transport: Transport, isMember: (node: string) => bo
       if (!isMember(peer)) throw new PeerRequestError('link_lost', 'unknown', `${peer}: ${reason}`);
       return answer;
     },
+    reportMalformed: (error) => transport.reportMalformed(error),
     linkState: (peer) =>
       isMember(peer) ? transport.linkState(peer) : { kind: 'down', reason, isRefused: true },
   };

@@ -15,10 +15,9 @@ import { type ContentSender, takeContent } from './contents.ts';
 import { mustBeMember } from './members-only.ts';
 import {
   type Answer,
-  decodeQuestion,
-  encodeAnswer,
   heardGrave,
   type Question,
+  replicaQuestionMessage,
   type ToldStanding,
 } from './questions.ts';
 import type { ReplicaServer } from './replica-server.ts';
@@ -56,9 +55,10 @@ export class PeerDesk {
     );
     answer(messages.replicaRoots, (_, bytes) => answerRoots(bytes, (identity) => sets.databaseOf(identity)));
     answer(messages.replicaCompare, (_, bytes) => this.#compare(bytes));
-    answer(messages.replicaQuestion, (from, bytes) =>
-      this.#answer(from, decodeQuestion(bytes)).then(encodeAnswer),
-    );
+    inbox.answer(replicaQuestionMessage, (from, question) => {
+      mustBeMember(from, isMember);
+      return this.#answer(from, question);
+    });
   }
 
   async #compare(bytes: Uint8Array): Promise<Uint8Array> {

@@ -69,7 +69,7 @@ export async function replicaStandings(
     if (peer !== self && liveness.isSuspected(peer)) return undefined;
     try {
       if (peer === self) return await standingHere(set, { rejoining, members });
-      return await askStanding(transport, { peer, identity: set.identity, timeoutMs: standingMsMax });
+      return await askStanding(transport, { peer, identity: set.identity }, standingMsMax);
     } catch (error) {
       if (error instanceof PeerRequestError || error instanceof TercetError) return undefined;
       throw error;

@@ -1,28 +1,24 @@
 /** Asks other nodes of the cluster, and answers them. Questions about the whole group go to its leader. */
 
-import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
+import { requestPeer, serveRequest } from '../../peers/typed-requests.ts';
 import { pause } from '../../runtime/pause.ts';
 import {
   type CallAnswer,
-  decodeAnswer,
-  decodeCall,
   type GroupCall,
+  groupCallMessage,
   type Hello,
   type Joining,
+  type RequestedChange,
 } from './calls.ts';
 import type { GroupHome } from './home.ts';
 import { type Arrivals, nextJoiningStep } from './joining.ts';
 import { nameOf } from './node-id.ts';
 import type { MembershipOutcome } from './raft/events.ts';
 import { lastPosition } from './raft/log.ts';
-import type { MembershipChange } from './raft/membership.ts';
 
 const helloMsMax = 1_000;
-/** A change of members waits for a majority to have it on disk. */
-const callMsMax = 5_000;
 const patienceMsMax = 3_000;
 /** Outcomes after which nothing was done, and another attempt may soon succeed. */
 const passing: readonly MembershipOutcome[] = [
@@ -68,14 +64,14 @@ export class GroupCaller {
     const { self } = this.#home.options;
     const { leader } = this.#home.standing();
     for (const peer of leader === undefined || leader === self ? this.#home.others() : [leader]) {
-      const answer = await this.#ask(peer, call, callMsMax);
+      const answer = await this.#ask(peer, call);
       if (answer !== undefined && answer.kind !== 'elsewhere') return answer;
     }
     return undefined;
   }
 
   /** Asks again for a moment while a new leader begins its term, or another change is still under way. */
-  async changeMembers(change: MembershipChange, alsoPassing?: MembershipOutcome): Promise<MembershipOutcome> {
+  async changeMembers(change: RequestedChange, alsoPassing?: MembershipOutcome): Promise<MembershipOutcome> {
     const { options, settings } = this.#home;
     const deadline = options.clock.monotonic() + patienceMsMax;
     for (;;) {
@@ -87,18 +83,14 @@ export class GroupCaller {
     }
   }
 
-  async serve(bytes: Uint8Array): Promise<Uint8Array> {
-    return jsonBytes(await this.#answer(decodeCall(bytes)));
+  serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
+    return serveRequest(groupCallMessage, { bytes, from }, (call) => this.#answer(call));
   }
 
-  async #ask(peer: string, call: GroupCall, timeoutMs: number): Promise<CallAnswer | undefined> {
-    const { transport } = this.#home.options;
+  async #ask(peer: string, call: GroupCall, timeoutMs?: number): Promise<CallAnswer | undefined> {
     try {
-      return decodeAnswer(
-        await transport.request(peer, messages.groupCall.kind, jsonBytes(call), { timeoutMs }),
-      );
+      return await requestPeer(this.#home.options.transport, peer, groupCallMessage, call, timeoutMs);
     } catch (error) {
-      if (error instanceof PeerRefusal) return undefined;
       if (!(error instanceof PeerRequestError)) throw error;
       const mayBeDone = call.op === 'change' && error.delivery === 'unknown';
       return mayBeDone ? { kind: 'change', outcome: 'unknown' } : undefined;

@@ -12,11 +12,11 @@
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { GarbageError } from '../../peers/peer-frames.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { bodyKinds, payloadOf } from './driver-log.ts';
-import { diskDigits, diskOf, isNodeId, isPeerUrl } from './node-id.ts';
-import type { Entry, EntryBody, LogPosition, Member, Membership, StatePoint } from './raft/entry.ts';
+import { membershipShape, statePointShape } from './group-shapes.ts';
+import { diskDigits, diskOf, isNodeId } from './node-id.ts';
+import type { Entry, EntryBody, LogPosition } from './raft/entry.ts';
 import { asIndex, asTerm } from './raft/entry.ts';
 import type { CandidacyReason, RaftMessage } from './raft/messages.ts';
 
@@ -34,7 +34,6 @@ const kinds: readonly RaftMessage['kind'][] = [
 ];
 const reasons: readonly CandidacyReason[] = ['timeout', 'transfer', 'appointment'];
 const proofs = ['quorum', 'lease'] as const;
-const memberKinds: readonly unknown[] = ['voter', 'witness', 'learner'];
 
 const stampBytes = 1 + 2 * diskDigits + 2 * 6;
 /** Room for the fields of any message. The entries of an append come on top. */
@@ -91,7 +90,7 @@ function pick<Value>(values: readonly Value[], code: number): Value {
 
 function payloadsOf(message: RaftMessage): Uint8Array[] {
   if (message.kind === 'append_request') return message.entries.map(({ body }) => payloadOf(body));
-  return message.kind === 'state_offer' ? [jsonBytes(message.point)] : [];
+  return message.kind === 'state_offer' ? [statePointShape.encode(message.point)] : [];
 }
 
 function writeFields(writer: ByteWriter, message: RaftMessage, payloads: readonly Uint8Array[]): ByteWriter {
@@ -166,7 +165,7 @@ function readFields(reader: ByteReader, kind: RaftMessage['kind'], term: number)
     case 'heartbeat_response':
       return { round: reader.u48() };
     case 'state_offer':
-      return { point: pointIn(decodeJson(reader.rest())) };
+      return { point: statePointShape.decode(reader.rest()) };
     case 'read_index_request':
       return { request: reader.u48() };
     case 'read_index_response':
@@ -209,7 +208,7 @@ function bodyOf(kind: EntryBody['kind'], payload: Uint8Array): EntryBody {
       return { kind, leader };
     }
     case 'membership':
-      return { kind, membership: membershipIn(decodeJson(payload)) };
+      return { kind, membership: membershipShape.decode(payload) };
     case 'withheld':
       return { kind };
   }
@@ -217,67 +216,4 @@ function bodyOf(kind: EntryBody['kind'], payload: Uint8Array): EntryBody {
 
 function readPosition(reader: ByteReader): LogPosition {
   return { index: asIndex(reader.u48()), term: asTerm(reader.u48()) };
-}
-
-function decodeJson(bytes: Uint8Array): Readonly<Record<string, unknown>> {
-  const text = Buffer.from(bytes).toString();
-  try {
-    return objectIn(JSON.parse(text));
-  } catch (error) {
-    throw new GarbageError('a text that is not JSON', { cause: error });
-  }
-}
-
-function objectIn(value: unknown): Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null) throw new GarbageError('a value that is not an object');
-  return value as Readonly<Record<string, unknown>>;
-}
-
-function numberIn(value: unknown): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0)
-    throw new GarbageError('a value that is not a number');
-  return value as number;
-}
-
-function listIn(value: unknown): readonly unknown[] {
-  if (!Array.isArray(value)) throw new GarbageError('a value that is not a list');
-  return value;
-}
-
-function memberIdIn(value: unknown): NodeId {
-  if (!isNodeId(value)) throw new GarbageError('a value that names no member');
-  return value;
-}
-
-function membershipIn(value: unknown): Membership {
-  const { members, leftBehind, lineage } = objectIn(value);
-  return {
-    members: listIn(members).map(memberIn),
-    lineage: asTerm(numberIn(lineage)),
-    ...(leftBehind !== undefined && { leftBehind: listIn(leftBehind).map(memberIn) }),
-  };
-}
-
-function memberIn(value: unknown): Member {
-  const { id, kind, url } = objectIn(value);
-  if (!memberKinds.includes(kind)) throw new GarbageError('a member of no kind');
-  if (url !== undefined && !isPeerUrl(url)) throw new GarbageError('a member at no address');
-  return { id: memberIdIn(id), kind, ...(url !== undefined && { url }) } as Member;
-}
-
-function pointIn(value: unknown): StatePoint {
-  const { index, term, membership, epochs } = objectIn(value);
-  return {
-    index: asIndex(numberIn(index)),
-    term: asTerm(numberIn(term)),
-    membership: membership === undefined ? undefined : membershipIn(membership),
-    epochs: listIn(epochs).map((epoch) => {
-      const { term: epochTerm, leader, firstIndex } = objectIn(epoch);
-      return {
-        term: asTerm(numberIn(epochTerm)),
-        leader: memberIdIn(leader),
-        firstIndex: asIndex(numberIn(firstIndex)),
-      };
-    }),
-  };
 }

@@ -220,7 +220,7 @@ export interface GroupOptions {
   /** The nodes for which a second voter waits (joining.ts). Default: the peers, and members that are expected back. */
   readonly arriving?: () => readonly string[];
   /** Its handlers call {@link Group.receive} and {@link Group.serve}. */
-  readonly transport: Pick<PeerTransport, 'send' | 'request'>;
+  readonly transport: Pick<PeerTransport, 'send' | 'request' | 'reportMalformed'>;
   /**
    * Asks another node for its {@link Group.committedMembership}, even if there is no stream to that node any more. Never rejects.
    */
@@ -354,8 +354,8 @@ class NodeGroup extends GroupAdministration implements Group {
     if (member !== undefined) this.#home.replica?.request({ kind: 'gone', node: member.id as NodeId });
   }
 
-  serve(_from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    return kind === messages.groupCall.kind ? this.#caller.serve(bytes) : undefined;
+  serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
+    return kind === messages.groupCall.kind ? this.#caller.serve(from, bytes) : undefined;
   }
 
   close(): Promise<void> {

@@ -9,7 +9,7 @@ import { memberOf } from './raft/membership.ts';
 export function moveToAnnounce(
   membership: Membership | undefined,
   { id, url }: { readonly id: NodeId; readonly url: string | undefined },
-): MembershipChange | undefined {
+): Extract<MembershipChange, { kind: 'move' }> | undefined {
   if (url === undefined || membership === undefined || membership.members.length < 2) return undefined;
   const known = memberOf(membership, id);
   return known === undefined || known.url === url ? undefined : { kind: 'move', node: id, url };

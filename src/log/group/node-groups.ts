@@ -15,17 +15,16 @@ import type { Inbox } from '../../peers/inbox.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { messages } from '../../peers/messages.ts';
 import { type MessageBytes, piecesOf } from '../../peers/peer-frames.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Group, GroupOptions } from './group.ts';
 import { clusterGroup } from './kinds.ts';
 
 const headBytes = 5;
 
 export class NodeGroups {
-  readonly #transport: Pick<PeerTransport, 'send' | 'request'>;
+  readonly #transport: GroupOptions['transport'];
   readonly #groups = new Map<number, Pick<Group, 'receive' | 'serve'>>();
 
-  constructor(transport: Pick<PeerTransport, 'send' | 'request'>, inbox: Inbox) {
+  constructor(transport: GroupOptions['transport'], inbox: Inbox) {
     this.#transport = transport;
     // Frames of a group that this node has no part in are dropped, or refused.
     for (const notice of [messages.groupLetter, messages.groupTruncate, messages.numberedNotice]) {
@@ -50,6 +49,7 @@ export class NodeGroups {
         this.#transport.send(peer, messages.numberedNotice.kind, wrapped(group, kind, bytes), order),
       request: (peer, kind, bytes, options) =>
         this.#transport.request(peer, messages.numberedCall.kind, wrapped(group, kind, bytes), options),
+      reportMalformed: (error) => this.#transport.reportMalformed(error),
     };
   }
 

@@ -16,8 +16,8 @@ import { asIndex, asTerm } from './raft/entry.ts';
 import type { PlacedMembership } from './raft/membership.ts';
 import {
   committedMembership,
+  committedMembershipShape,
   RemovalWatch,
-  readMembership,
   removalOf,
   removedText,
   type ToldMembership,
@@ -96,9 +96,9 @@ describe('what a node tells one that asks', () => {
 
   it('is read back from JSON, and nothing else is', () => {
     const { by: _, ...sent } = told('n1', 120, [n1, n2]);
-    expect(readMembership(JSON.parse(JSON.stringify(sent)))).toEqual(sent);
+    expect(committedMembershipShape.decode(Buffer.from(JSON.stringify(sent)))).toEqual(sent);
     for (const broken of [undefined, null, {}, { ...sent, index: '1' }, { ...sent, members: ['n1'] }])
-      expect(readMembership(broken)).toBeUndefined();
+      expect(committedMembershipShape.fits(broken)).toBe(false);
   });
 });
 

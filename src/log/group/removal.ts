@@ -20,8 +20,10 @@
  * in by themselves (upkeep.ts).
  */
 
+import { json } from '../../peers/json-shapes.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { isNodeId, nameOf } from './node-id.ts';
+import { nodeIdShape } from './group-shapes.ts';
+import { nameOf } from './node-id.ts';
 import type { PlacedMembership } from './raft/membership.ts';
 import { memberOf } from './raft/membership.ts';
 import type { Raft } from './raft/state.ts';
@@ -87,17 +89,12 @@ function isNewer({ index, lineage }: ToldMembership, own: PlacedMembership): boo
   return lineage > ownLineage || (lineage === ownLineage && index > own.index);
 }
 
-/** Reads a membership that came over the network; undefined: it is none. */
-export function readMembership(value: unknown): CommittedMembership | undefined {
-  const { founders, index, lineage, members } = (value ?? {}) as Partial<Record<string, unknown>>;
-  const isPlaced = Number.isSafeInteger(index) && Number.isSafeInteger(lineage);
-  if (!isPlaced || !areNodes(founders) || !areNodes(members)) return undefined;
-  return { founders, index: index as number, lineage: lineage as number, members };
-}
-
-function areNodes(value: unknown): value is readonly NodeId[] {
-  return Array.isArray(value) && value.every(isNodeId);
-}
+export const committedMembershipShape = json.objectOf<CommittedMembership>({
+  founders: json.array(nodeIdShape),
+  index: json.number,
+  lineage: json.number,
+  members: json.array(nodeIdShape),
+});
 
 export interface RemovalContext {
   readonly now: () => number;

@@ -13,45 +13,51 @@
  */
 
 import type { ReplicationChoice } from '../../database/model.ts';
+import { json, type ValueOf } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { isObject, objectIn } from '../../peers/peer-json.ts';
+import { copiedBytes, declareRequest } from '../../peers/typed-requests.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
-import type { StatePoint } from '../group/raft/entry.ts';
+import { statePointShape } from '../group/group-shapes.ts';
+
+export type DatabasePosition = ValueOf<typeof position>;
+export type OfferedDatabase = ValueOf<typeof offered>;
+export type OpenedState = ValueOf<typeof openedStateShape>;
+export type StateRequest = ValueOf<typeof request>;
 
 /** How far the asking node has a database. */
-export interface DatabasePosition {
-  readonly reference: DatabaseRef;
-  readonly sequence: number;
-  readonly purgeSequence: number;
-}
+const position = json.object({ reference: json.number, sequence: json.number, purgeSequence: json.number });
 
-export type StateRequest =
+const request = json.union('op', {
   /** Databases that are not in `have` come whole. */
-  | { readonly op: 'open'; readonly atLeast: number; readonly have: readonly DatabasePosition[] }
-  | { readonly op: 'next'; readonly session: number; readonly piece: number }
+  open: { atLeast: json.number, have: json.array(position) },
+  next: { session: json.number, piece: json.number },
   /** `keys` are in hex. */
-  | { readonly op: 'contents'; readonly reference: DatabaseRef; readonly keys: readonly string[] };
+  contents: { reference: json.number, keys: json.strings },
+});
 
-export interface OfferedDatabase {
-  readonly reference: DatabaseRef;
-  readonly name: string;
-  readonly identity: string;
-  readonly choice: ReplicationChoice;
+const offered = json.object({
+  reference: json.number,
+  name: json.string,
+  identity: json.string,
+  choice: json.partOf<ReplicationChoice>({}),
   /**
    * `changes`: all records of documents that changed; every local document, bucket and purge; the keys of attachment chunks
    * without their content. `whole`: every record. `settings`: nothing but these, because the content of a database that is not
    * single-leader travels another way.
    */
-  readonly scope: 'changes' | 'whole' | 'settings';
-}
+  scope: json.oneOf('changes', 'whole', 'settings'),
+});
 
-export interface OpenedState {
-  readonly session: number;
-  readonly point: StatePoint;
-  /** All databases of the group. */
-  readonly databases: readonly OfferedDatabase[];
-}
+/** The response to `open`, with all databases of the group. Every other response is a piece. */
+export const openedStateShape = json.object({
+  session: json.number,
+  point: statePointShape,
+  databases: json.array(offered),
+});
+
+const declaration = { request, response: copiedBytes, timeoutMs: 30_000 };
+export const clusterStateMessage = declareRequest('clusterState', declaration);
+export const regionStateMessage = declareRequest('regionState', declaration);
 
 export interface StateRecord {
   readonly reference: DatabaseRef;
@@ -93,33 +99,4 @@ export function decodePiece(bytes: Uint8Array): Piece {
   }
   reader.end();
   return { isLast, records };
-}
-
-/** @throws PeerRefusal */
-export function decodeOpened(bytes: Uint8Array): OpenedState {
-  const value = objectIn(bytes);
-  const isOpened =
-    typeof value.session === 'number' && Array.isArray(value.databases) && isObject(value.point);
-  if (!isOpened) throw new PeerRefusal('not a state');
-  return value as unknown as OpenedState;
-}
-
-/** @throws PeerRefusal */
-export function decodeRequest(bytes: Uint8Array): StateRequest {
-  const { op, atLeast, have, session, piece, reference, keys } = objectIn(bytes);
-  if (op === 'open' && isNumber(atLeast) && Array.isArray(have) && have.every(isPosition))
-    return { op, atLeast, have };
-  if (op === 'next' && isNumber(session) && isNumber(piece)) return { op, session, piece };
-  const areKeys = Array.isArray(keys) && keys.every((key) => typeof key === 'string');
-  if (op === 'contents' && isNumber(reference) && areKeys) return { op, reference, keys };
-  throw new PeerRefusal('not a request for a state');
-}
-
-function isPosition(value: unknown): value is DatabasePosition {
-  const { reference, sequence, purgeSequence } = isObject(value) ? value : {};
-  return isNumber(reference) && isNumber(sequence) && isNumber(purgeSequence);
-}
-
-function isNumber(value: unknown): value is number {
-  return typeof value === 'number';
 }

@@ -4,23 +4,27 @@
  *   u8 flags (1 ends a batch, 2 whole) │ u32 number of deletions │ a piece of codec.ts, which has the deletions first
  */
 
+import { json, type ValueOf } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { objectIn } from '../../peers/peer-json.ts';
+import { copiedBytes, declareRequest } from '../../peers/typed-requests.ts';
 import { decodePiece, encodePiece } from './codec.ts';
 
-export interface LiveReplica {
-  readonly name: string;
-  readonly incarnation: string;
-  /** Leaves out all records but those of local documents. */
-  readonly only?: 'local' | undefined;
-}
+export const liveRecordsMessage = declareRequest('liveRecords', {
+  request: json.object({
+    name: json.string,
+    incarnation: json.string,
+    /** Leaves out all records but those of local documents. */
+    only: json.oneOf('local').optional(),
+    /** Chosen by the reader. Piece 0 begins the session. */
+    session: json.string,
+    piece: json.number,
+  }),
+  response: copiedBytes,
+  timeoutMs: 30_000,
+});
 
-export interface LiveRequest extends LiveReplica {
-  /** Chosen by the reader. Piece 0 begins the session. */
-  readonly session: string;
-  readonly piece: number;
-}
+export type LiveRequest = ValueOf<typeof liveRecordsMessage.request>;
+export type LiveReplica = Omit<LiveRequest, 'session' | 'piece'>;
 
 export interface LiveRecord {
   readonly suffix: Uint8Array;
@@ -72,13 +76,4 @@ export function decodeLivePiece(bytes: Uint8Array): LivePiece | undefined {
     isWhole: (flags & wholeFlag) !== 0,
     hasMore: !isLast,
   };
-}
-
-/** @throws PeerRefusal */
-export function decodeLiveRequest(bytes: Uint8Array): LiveRequest {
-  const { incarnation, name, only, piece, session } = objectIn(bytes);
-  const areTexts = typeof name === 'string' && typeof incarnation === 'string' && typeof session === 'string';
-  if (!areTexts || typeof piece !== 'number' || (only !== undefined && only !== 'local'))
-    throw new PeerRefusal('not a request for records');
-  return { name, incarnation, only, session, piece };
 }

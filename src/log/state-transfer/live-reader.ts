@@ -1,19 +1,21 @@
 /** Reads the records of a replica at another node, and then its batches: the other end of live-source.ts. */
 
 import { TercetError } from '../../errors/errors.ts';
-import { messages } from '../../peers/messages.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
 import { Follower } from '../../runtime/follower.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { unlessAborted } from '../../runtime/within.ts';
-import { decodeLivePiece, type LivePiece, type LiveRecord, type LiveReplica } from './live-codec.ts';
-
-const pieceMsMax = 30_000;
+import {
+  decodeLivePiece,
+  type LivePiece,
+  type LiveRecord,
+  type LiveReplica,
+  liveRecordsMessage,
+} from './live-codec.ts';
 
 export interface LiveReaderContext {
-  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly transport: PeerRequester;
   readonly clock: Clock;
   readonly random: Random;
   readonly onDefect: (error: unknown) => void;
@@ -67,8 +69,7 @@ export class LiveReader {
     this.#wasAsked = true;
     const bytes = await unlessAborted(signal, () => this.#ask());
     if (bytes === undefined) return 'more';
-    // The buffer in which the answer arrived may be used again.
-    const piece = decodeLivePiece(new Uint8Array(bytes));
+    const piece = decodeLivePiece(bytes);
     if (piece === undefined) {
       [this.#session, this.#piece, this.#begun] = [this.#context.random.hex(8), 0, []];
       this.#sink.beginAnew();
@@ -84,9 +85,7 @@ export class LiveReader {
 
   #ask(): Promise<Uint8Array> {
     const { from, ...replica } = this.#replica;
-    const request = jsonBytes({ ...replica, session: this.#session, piece: this.#piece });
-    return this.#context.transport.request(from, messages.liveRecords.kind, request, {
-      timeoutMs: pieceMsMax,
-    });
+    const request = { ...replica, session: this.#session, piece: this.#piece };
+    return requestPeer(this.#context.transport, from, liveRecordsMessage, request);
   }
 }

@@ -20,13 +20,7 @@ import type { Clock } from '../../runtime/ports.ts';
 import { after, DatabaseKeys, databaseRange, keyKinds, keyName, suffixOf } from '../../store/keys.ts';
 import { wholeValue } from '../../store/long-values.ts';
 import type { KeyRange, Operation } from '../../store/store.ts';
-import {
-  decodeLiveRequest,
-  encodeLivePiece,
-  type LiveRecord,
-  type LiveRequest,
-  noSession,
-} from './live-codec.ts';
+import { encodeLivePiece, type LiveRecord, type LiveRequest, noSession } from './live-codec.ts';
 import type { StateSourceSettings } from './source.ts';
 
 /** A piece ends within a batch only when it has so many times its usual size. */
@@ -48,8 +42,7 @@ export class LiveSource {
   }
 
   /** @throws PeerRefusal */
-  async serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
-    const request = decodeLiveRequest(bytes);
+  async serve(from: string, request: LiveRequest): Promise<Uint8Array> {
     const { databases } = this.#context;
     const { incarnation, name, only, piece } = request;
     if (!databases.has(name) || databases.get(name).incarnation !== incarnation)

@@ -1,7 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { TestLog } from '../../../test/support/scripted-log.ts';
 import { failure } from '../../errors/errors.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { StateSource, stateSourceDefaults } from './source.ts';
 
@@ -36,8 +35,8 @@ it('ends the scans of a snapshot when a piece could not be read and the peer doe
       }
     });
 
-  await source.serve('n2', jsonBytes({ op: 'open', atLeast: 0, have: [] }));
-  const piece = source.serve('n2', jsonBytes({ op: 'next', session: 1, piece: 0 }));
+  await source.serve('n2', { op: 'open', atLeast: 0, have: [] });
+  const piece = source.serve('n2', { op: 'next', session: 1, piece: 0 });
   await expect(piece).rejects.toMatchObject({ code: 'damaged_data' });
   for (const fire of [...timers]) fire();
   await expect.poll(() => isSoundScanEnded).toBe(true);

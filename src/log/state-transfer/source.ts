@@ -13,7 +13,6 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { DatabaseKeys, databaseRange, keyKinds, suffixOf } from '../../store/keys.ts';
@@ -24,9 +23,9 @@ import type { Group } from '../group/group.ts';
 import { ChangesSince, type DatabaseOnDisk } from './changes.ts';
 import {
   type DatabasePosition,
-  decodeRequest,
   encodePiece,
   type OfferedDatabase,
+  openedStateShape,
   recordBytes,
   type StateRecord,
   type StateRequest,
@@ -100,8 +99,7 @@ export class StateSource {
   }
 
   /** @throws PeerRefusal */
-  async serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
-    const request = decodeRequest(bytes);
+  async serve(from: string, request: StateRequest): Promise<Uint8Array> {
     switch (request.op) {
       case 'open':
         return this.#open(from, request);
@@ -135,7 +133,7 @@ export class StateSource {
       const session = this.#begin(databases, changes);
       this.#sessions.set(from, session);
       this.#expect(from, session);
-      return jsonBytes({ session: session.number, point, databases });
+      return openedStateShape.encode({ session: session.number, point, databases });
     });
   }
 

@@ -16,7 +16,7 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
+import { type PeerRequester, requestPeer, type TypedMessage } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Log } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
@@ -30,9 +30,9 @@ import type { Arrangement, Arrival } from './arrangement.ts';
 import { countersOf } from './changes.ts';
 import {
   type DatabasePosition,
-  decodeOpened,
   decodePiece,
   type OpenedState,
+  openedStateShape,
   type StateRequest,
 } from './codec.ts';
 import { StateDraft } from './draft.ts';
@@ -46,7 +46,8 @@ export interface StateTargetContext {
   /** Decides which databases take the place of those that are here. */
   readonly arrange: (arrival: Arrival) => Promise<Arrangement>;
   readonly group: () => Pick<Group, 'installState' | 'statePoint' | 'status'>;
-  readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
+  readonly transport: PeerRequester;
+  readonly message: TypedMessage<StateRequest, Uint8Array>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -62,7 +63,6 @@ interface FetchedDraft {
 
 /** The other node may need long to gather the changes. */
 const openMsMax = 120_000;
-const pieceMsMax = 30_000;
 /** The next pieces are fetched while earlier ones go to the disk. */
 const piecesStoredAtOnce = 4;
 const retryMs = 250;
@@ -120,7 +120,8 @@ export class StateTarget extends BackgroundTask {
     if (need.scope === 'changes' && damaged.length === 0 && basis >= need.atLeast) return;
     const have = need.scope === 'whole' ? [] : this.#positions(damaged);
     const open: StateRequest = { op: 'open', atLeast: damaged.length === 0 ? need.atLeast : basis, have };
-    const opened = decodeOpened(await this.#ask(need.from, open, openMsMax));
+    const opening = { ...this.#context.message, response: openedStateShape, timeoutMs: openMsMax };
+    const opened = await this.#ask(need.from, opening, open);
     const draft = new StateDraft({ store, databases, catalog });
     try {
       await draft.begin(opened.databases);
@@ -157,10 +158,11 @@ export class StateTarget extends BackgroundTask {
   }
 
   async #receive(from: string, { session }: OpenedState, draft: StateDraft): Promise<void> {
+    const { message } = this.#context;
     const storing: Promise<void>[] = [];
     try {
       for (let piece = 0; ; piece += 1) {
-        const answer = await this.#ask(from, { op: 'next', session, piece }, pieceMsMax);
+        const answer = await this.#ask(from, message, { op: 'next', session, piece });
         const { isLast, records } = decodePiece(answer);
         const stored = draft.take(records);
         stored.catch(() => undefined); // The error is thrown where `storing` is awaited.
@@ -175,7 +177,7 @@ export class StateTarget extends BackgroundTask {
     }
     await draft.complete(async (reference, suffixes) => {
       const keys = suffixes.map((suffix) => Buffer.from(suffix).toString('hex'));
-      return decodePiece(await this.#ask(from, { op: 'contents', reference, keys }, pieceMsMax)).records;
+      return decodePiece(await this.#ask(from, message, { op: 'contents', reference, keys })).records;
     });
   }
 
@@ -212,12 +214,11 @@ export class StateTarget extends BackgroundTask {
   }
 
   /** Rejects early when the target is closed. */
-  async #ask(peer: string, request: StateRequest, timeoutMs: number): Promise<Uint8Array> {
-    const bytes = await unlessAborted(this.signal, () =>
-      this.#context.request(peer, jsonBytes(request), timeoutMs),
+  async #ask<Got>(peer: string, message: TypedMessage<StateRequest, Got>, request: StateRequest) {
+    const got = await unlessAborted(this.signal, () =>
+      requestPeer(this.#context.transport, peer, message, request),
     );
-    if (bytes === undefined) throw failure('service_unavailable', 'The node is closing.');
-    // The copy lets the rest of the received buffer be freed, and does not change with it.
-    return new Uint8Array(bytes);
+    if (got === undefined) throw failure('service_unavailable', 'The node is closing.');
+    return got;
   }
 }

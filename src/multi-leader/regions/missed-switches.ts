@@ -14,23 +14,20 @@ import { identityOf } from '../../log/catalog/replication-choice.ts';
 import { unmarkLacking } from '../../log/catalog/succession.ts';
 import type { Group } from '../../log/group/group.ts';
 import type { LogContext } from '../../log/replicated-log.ts';
-import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { askPeer, jsonBytes, objectIn } from '../../peers/peer-json.ts';
+import { json } from '../../peers/json-shapes.ts';
+import { declareRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
 
-const answerMsMax = 2_000;
-
-/** The question and its answer. */
-interface Lacking {
-  readonly identities: readonly string[];
-}
+const lacking = json.object({ identities: json.strings });
+const regionLacksMessage = declareRequest('regionLacks', {
+  request: lacking,
+  response: lacking,
+  timeoutMs: 2_000,
+});
 
 export function tellWhatLacks({ databases, inbox }: Pick<LogContext, 'databases' | 'inbox'>): void {
-  inbox.answer(messages.regionLacks, (_, bytes) => {
-    const { identities } = objectIn(bytes);
-    if (!Array.isArray(identities)) throw new PeerRefusal('not a list of identities');
-    return jsonBytes({ identities: identities.filter((identity) => lacks(databases, identity)) });
-  });
+  inbox.answer(regionLacksMessage, (_, { identities }) => ({
+    identities: identities.filter((identity) => lacks(databases, identity)),
+  }));
 }
 
 /** A node that is entering the region has a replica of its own, and none of the region. */
@@ -57,9 +54,7 @@ export async function beginMissed(
   const answers = await Promise.all(
     members
       .filter(({ name }) => name !== self)
-      .map(({ name }) =>
-        askPeer<Lacking>(transport, name, messages.regionLacks, { identities }, answerMsMax),
-      ),
+      .map(({ name }) => tryRequestPeer(transport, name, regionLacksMessage, { identities })),
   );
   // Invariant 1.
   const missed = identities.filter((each) => answers.every((answer) => answer?.identities.includes(each)));

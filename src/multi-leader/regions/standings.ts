@@ -1,23 +1,37 @@
 /** What the other nodes say of their regions. Each node asks all others again and again. */
 
-import type { CommittedMembership } from '../../log/group/removal.ts';
+import { type CommittedMembership, committedMembershipShape } from '../../log/group/removal.ts';
 import type { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { askPeer, jsonBytes, objectIn } from '../../peers/peer-json.ts';
+import { json } from '../../peers/json-shapes.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { declareRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { RegionStanding } from '../core/regions.ts';
 
-const answerMsMax = 2_000;
 const askMs = 1_000;
 
-type Question = { readonly op: 'standing' } | { readonly op: 'membership' };
+const [text, flag] = [json.string.optional(), json.boolean.optional()];
+const regionStandingMessage = declareRequest('regionStanding', {
+  request: json.object({ op: json.oneOf('standing', 'membership') }),
+  /** The response to `standing` has the fields of a RegionStanding, and the other one only `membership`. */
+  response: json.object({
+    region: text,
+    group: text,
+    id: text,
+    leader: text,
+    topology: text,
+    passesOn: flag,
+    isEmpty: flag,
+    members: json.strings.optional(),
+    membership: committedMembershipShape.optional(),
+  }),
+  timeoutMs: 2_000,
+});
 
 export interface StandingsContext {
   readonly inbox: Inbox;
-  readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly peers: () => readonly { readonly name: string }[];
   readonly own: () => RegionStanding;
   readonly membership: () => CommittedMembership | undefined;
@@ -40,7 +54,12 @@ export class Standings extends BackgroundTask {
     const { clock, onDefect } = context;
     super({ clock, run: () => this.#askAll(), onFailure: onDefect, pace: { beatMs: askMs } });
     this.#context = context;
-    context.inbox.answer(messages.regionStanding, (_, bytes) => this.#serve(bytes));
+    // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
+    context.inbox.answer(regionStandingMessage, (_, { op }) =>
+      op === 'standing'
+        ? { ...context.own(), readsMarks: true, readsLimit: true }
+        : { membership: context.membership() },
+    );
   }
 
   /** Every other node of the cluster; undefined for one that has not answered yet. */
@@ -58,19 +77,9 @@ export class Standings extends BackgroundTask {
     return since === undefined ? 0 : this.#context.clock.monotonic() - since;
   }
 
-  #serve(bytes: Uint8Array): Uint8Array {
-    const { membership, own } = this.#context;
-    const { op } = objectIn(bytes);
-    // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
-    if (op === 'standing') return jsonBytes({ ...own(), readsMarks: true, readsLimit: true });
-    if (op === 'membership') return jsonBytes({ membership: membership() });
-    throw new PeerRefusal('not a question about regions');
-  }
-
   /** The members of the region's group as that node knows them. Never rejects. */
   async membershipAt(peer: string): Promise<CommittedMembership | undefined> {
-    const answer = await this.#ask(peer, { op: 'membership' });
-    return answer?.membership as CommittedMembership | undefined;
+    return (await this.#ask(peer, 'membership'))?.membership;
   }
 
   async #askAll(): Promise<void> {
@@ -78,9 +87,10 @@ export class Standings extends BackgroundTask {
     const askedAt = this.#context.clock.monotonic();
     await Promise.all(
       this.#context.peers().map(async ({ name }) => {
-        const answer = await this.#ask(name, { op: 'standing' });
-        if (answer === undefined) return;
-        this.#known.set(name, standingIn(answer));
+        const said = await this.#ask(name, 'standing');
+        if (said === undefined) return;
+        const { group, id, isEmpty = false, leader, members = [], passesOn = false, region, topology } = said;
+        this.#known.set(name, { region, group, id, leader, topology, passesOn, isEmpty, members });
         present.add(name);
       }),
     );
@@ -95,25 +105,7 @@ export class Standings extends BackgroundTask {
   }
 
   /** Undefined: the peer does not answer. */
-  #ask(peer: string, question: Question) {
-    return askPeer(this.#context.transport, peer, messages.regionStanding, question, answerMsMax);
+  #ask(peer: string, op: 'standing' | 'membership') {
+    return tryRequestPeer(this.#context.transport, peer, regionStandingMessage, { op });
   }
-}
-
-function standingIn(said: Readonly<Record<string, unknown>>): RegionStanding {
-  const { group, passesOn, id, leader, members, region, topology } = said;
-  return {
-    region: textOr(region),
-    group: textOr(group),
-    id: textOr(id),
-    leader: textOr(leader),
-    topology: textOr(topology),
-    passesOn: passesOn === true,
-    isEmpty: said.isEmpty === true,
-    members: Array.isArray(members) ? members.filter((name) => typeof name === 'string') : [],
-  };
-}
-
-function textOr(value: unknown): string | undefined {
-  return typeof value === 'string' ? value : undefined;
 }

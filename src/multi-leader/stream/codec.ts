@@ -6,6 +6,7 @@
  *                    u8 1 │ revision                     the leaf comes whole; see cluster/revision-bytes.ts
  */
 
+import { positionFields } from '../../cluster/position-fields.ts';
 import {
   type PreparedRevision,
   prepareRevision,
@@ -13,11 +14,10 @@ import {
   writeRevision,
 } from '../../cluster/revision-bytes.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import { type Codec, type JsonShape, json, type ValueOf } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { objectIn } from '../../peers/peer-json.ts';
-import type { Position } from '../../replication/position.ts';
-import type { Refusal } from '../../replicator/endpoint.ts';
-import type { Batch, BatchQuestion, News, NewsQuestion } from '../core/stream-model.ts';
+import { declareRequest } from '../../peers/typed-requests.ts';
+import type { Batch, DatabaseNews } from '../core/stream-model.ts';
 
 /** The changes of a batch, in parts that are written one by one. All leaves of a document are in one part. */
 export type Rows = readonly Uint8Array[];
@@ -27,50 +27,84 @@ export type NamedLeaf = readonly [id: string, revision: string];
 /** The most bytes of an answer with revisions or with a content, unless one document has more. */
 export const fetchedBytesMax = 1_048_576;
 
-/** The questions by their names in peers/messages.ts. */
-export interface Questions {
-  /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
-  readonly streamNews: NewsQuestion & { readonly heardElsewhere: readonly string[] };
-  /** `ids`: only the leaves of these documents are wanted. A node of release 0.3.0 ignores that, and gives its whole feed. */
-  readonly streamBatch: BatchQuestion & { readonly ids?: readonly string[] | undefined };
-  /** `end`: that of the feed which named the leaves. */
-  readonly streamRevisions: {
-    readonly database: string;
-    readonly end: Position;
-    readonly leaves: readonly NamedLeaf[];
-  };
-  readonly streamContent: { readonly database: string; readonly blob: string; readonly start: number };
-}
-
+const [database, end] = [json.string, json.object(positionFields)];
+const namedLeaves = json.array(json.tuple(json.string, json.string));
+const position = json.object({ run: json.string, after: json.number, through: json.number });
+const reach = json.object({ place: json.number, sequence: json.string, end, entry: json.number.optional() });
 /** In the JSON of an answer, the rows of a batch are the number of its parts. */
-export interface Answers {
-  readonly streamNews: News<number>;
-  readonly streamBatch: { readonly batch: Batch<number> | undefined };
-  /** The parts have the first `answered` leaves, or those that came from them. */
-  readonly streamRevisions: { readonly answered: number; readonly failed: readonly Refusal[] };
-  /** `fault`: why this content cannot be read. */
-  readonly streamContent: { readonly fault?: string };
-}
+const batchShape = json.objectOf<Batch<number>>({
+  after: json.number,
+  reach,
+  rows: json.number,
+  rowCount: json.number,
+  pending: json.number,
+  functions: namedLeaves.optional(),
+});
+const batch = batchShape.optional();
+const databases = json.array(json.objectOf<DatabaseNews<number>>({ database, end, batch }));
+const failed = json.object({ id: json.string, revision: json.string, reason: json.string });
+/** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
+const timeoutMs = 300_000;
 
-export interface Answer<Name extends keyof Answers> {
-  readonly json: Answers[Name];
-  readonly parts: Rows;
-}
+export const streamMessages = {
+  streamNews: declareRequest('streamNews', {
+    /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
+    request: json.object({
+      position: position.optional(),
+      mayWait: json.boolean,
+      heardElsewhere: json.strings,
+    }),
+    response: withParts(json.object({ position, databases, hasMore: json.boolean, hasBodies: json.boolean })),
+    timeoutMs,
+  }),
+  streamBatch: declareRequest('streamBatch', {
+    request: json.object({
+      database,
+      since: reach.optional(),
+      size: json.oneOf('short', 'long'),
+      wantsBodies: json.boolean,
+      /** Only the leaves of these documents are wanted. A node of release 0.3.0 ignores that, and gives its whole feed. */
+      ids: json.strings.optional(),
+    }),
+    response: withParts(json.object({ batch })),
+    timeoutMs,
+  }),
+  streamRevisions: declareRequest('streamRevisions', {
+    /** `end`: that of the feed which named the leaves. */
+    request: json.object({ database, end, leaves: namedLeaves }),
+    /** The parts have the first `answered` leaves, or those that came from them. */
+    response: withParts(json.object({ answered: json.number, failed: json.array(failed) })),
+    timeoutMs,
+  }),
+  streamContent: declareRequest('streamContent', {
+    request: json.object({ database, blob: json.string, start: json.number }),
+    /** `fault`: why this content cannot be read. */
+    response: withParts(json.object({ fault: json.string.optional() })),
+    timeoutMs,
+  }),
+};
 
-export function encodeAnswer({ json, parts }: Answer<keyof Answers>): Uint8Array {
-  const all = [Buffer.from(JSON.stringify(json)), ...parts];
-  const writer = new ByteWriter(all.reduce((sum, { length }) => sum + 4 + length, 0));
-  for (const part of all) writer.u32(part.length).bytes(part);
-  return writer.written();
-}
+type Messages = typeof streamMessages;
+export type Questions = { readonly [Name in keyof Messages]: ValueOf<Messages[Name]['request']> };
+export type Answer<Name extends keyof Messages> = ValueOf<Messages[Name]['response']>;
 
-/** The parts are views of `bytes`. @throws GarbageError */
-export function decodeAnswer<Name extends keyof Answers>(bytes: Uint8Array): Answer<Name> {
-  const reader = new ByteReader(bytes);
-  const json: unknown = objectIn(reader.bytes(reader.u32()));
-  const parts: Uint8Array[] = [];
-  while (!reader.isAtEnd) parts.push(reader.bytes(reader.u32()));
-  return { json: json as Answers[Name], parts };
+/** The decoded parts are views of the bytes. */
+function withParts<Json>(shape: JsonShape<Json>): Codec<{ readonly json: Json; readonly parts: Rows }> {
+  return {
+    encode(answer) {
+      const all = [shape.encode(answer.json), ...answer.parts];
+      const writer = new ByteWriter(all.reduce((sum, { length }) => sum + 4 + length, 0));
+      for (const part of all) writer.u32(part.length).bytes(part);
+      return writer.written();
+    },
+    decode(bytes) {
+      const reader = new ByteReader(bytes);
+      const head = shape.decode(reader.bytes(reader.u32()));
+      const parts: Uint8Array[] = [];
+      while (!reader.isAtEnd) parts.push(reader.bytes(reader.u32()));
+      return { json: head, parts };
+    },
+  };
 }
 
 const [named, whole] = [0, 1];

@@ -29,7 +29,7 @@ const copiesMsMax = 60_000;
 export interface MultiLeaderContext {
   readonly clock: Clock;
   readonly copied: Pick<CopiedDatabases, 'identityOf'>;
-  readonly transport: Pick<PeerTransport, 'linkState' | 'request'>;
+  readonly transport: Pick<PeerTransport, 'linkState' | 'request' | 'reportMalformed'>;
   readonly peers: () => readonly string[];
   /** Copies everything that other nodes have now. Returns the nodes from which changes may be missing. */
   readonly copyAll: () => Promise<readonly string[]>;

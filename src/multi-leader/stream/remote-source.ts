@@ -2,44 +2,33 @@
 
 import type { BlobReference } from '../../database/model.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { messages } from '../../peers/messages.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
-import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { type PeerRequester, requestPeer, type TypedMessage } from '../../peers/typed-requests.ts';
 import { ContentFault, type Refusal } from '../../replicator/endpoint.ts';
 import { Room } from '../../runtime/room.ts';
 import type { Batch, News, Reach } from '../core/stream-model.ts';
 import {
   type Answer,
-  decodeAnswer,
   decodeLeaves,
   fetchedBytesMax,
   type Questions,
   type Rows,
+  streamMessages,
 } from './codec.ts';
 
-/** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
-const answerMsMax = 300_000;
 /** The answers with revisions, and those with contents, that may be on their way for all databases together. */
 const fetchedAtOnce = 8;
 const leavesAskedMax = 1_000;
 
 /** Every method rejects with PeerRequestError when the peer does not answer or refuses. */
 export class RemoteSource {
-  readonly #transport: Pick<PeerTransport, 'request'>;
+  readonly #transport: PeerRequester;
   readonly #peer: string;
   readonly #signal: AbortSignal;
-  readonly #timeoutMs: number;
-  readonly #rooms = {
-    streamRevisions: new Room(fetchedAtOnce * fetchedBytesMax),
-    streamContent: new Room(fetchedAtOnce * fetchedBytesMax),
-  };
+  readonly #timeoutMs: number | undefined;
+  readonly #revisionsRoom = new Room(fetchedAtOnce * fetchedBytesMax);
+  readonly #contentsRoom = new Room(fetchedAtOnce * fetchedBytesMax);
 
-  constructor(
-    transport: Pick<PeerTransport, 'request'>,
-    peer: string,
-    signal: AbortSignal,
-    timeoutMs = answerMsMax,
-  ) {
+  constructor(transport: PeerRequester, peer: string, signal: AbortSignal, timeoutMs?: number) {
     this.#transport = transport;
     this.#peer = peer;
     this.#signal = signal;
@@ -47,7 +36,7 @@ export class RemoteSource {
   }
 
   async news(question: Questions['streamNews']): Promise<News<Rows>> {
-    const { json, parts } = await this.#ask('streamNews', question);
+    const { json, parts } = await this.#ask(streamMessages.streamNews, question);
     const left = [...parts];
     const databases = json.databases.map(({ batch, database, end }) => ({
       database,
@@ -58,7 +47,7 @@ export class RemoteSource {
   }
 
   async batch(question: Questions['streamBatch']): Promise<Batch<Rows> | undefined> {
-    const { json, parts } = await this.#ask('streamBatch', question);
+    const { json, parts } = await this.#ask(streamMessages.streamBatch, question);
     return json.batch && { ...json.batch, rows: parts };
   }
 
@@ -81,7 +70,9 @@ export class RemoteSource {
   ): AsyncIterable<{ readonly revisions: readonly WholeRevision[]; readonly failed: readonly Refusal[] }> {
     for (let at = 0; at < question.leaves.length; ) {
       const leaves = question.leaves.slice(at, at + leavesAskedMax);
-      const { json, parts } = await this.#fetch('streamRevisions', { ...question, leaves }, fetchedBytesMax);
+      const { json, parts } = await fetchWithin(this.#revisionsRoom, fetchedBytesMax, () =>
+        this.#ask(streamMessages.streamRevisions, { ...question, leaves }),
+      );
       at += json.answered;
       yield { revisions: parts.flatMap((part) => decodeLeaves(part).carried), failed: json.failed };
     }
@@ -93,7 +84,10 @@ export class RemoteSource {
     for (let start = 0; start < length || asked.length > 0; ) {
       for (; start < length && asked.length < fetchedAtOnce / 2; start += fetchedBytesMax) {
         const bytes = Math.min(fetchedBytesMax, length - start);
-        const piece = this.#fetch('streamContent', { database, blob, start }, bytes);
+        const request = { database, blob, start };
+        const piece = fetchWithin(this.#contentsRoom, bytes, () =>
+          this.#ask(streamMessages.streamContent, request),
+        );
         // The first piece that fails ends the content with its error. Later ones are then never awaited.
         piece.catch(() => undefined);
         asked.push(piece);
@@ -104,22 +98,20 @@ export class RemoteSource {
     }
   }
 
-  async #fetch<Name extends 'streamRevisions' | 'streamContent'>(
-    name: Name,
-    question: Questions[Name],
-    bytes: number,
-  ): Promise<Answer<Name>> {
-    // Tiny contents count as larger ones, because the transport limits the number of open requests.
-    const leave = await this.#rooms[name].enter(Math.max(bytes, fetchedBytesMax / 16));
-    return this.#ask(name, question).finally(leave);
+  async #ask<Request, Response>(message: TypedMessage<Request, Response>, request: NoInfer<Request>) {
+    this.#signal.throwIfAborted();
+    const response = await requestPeer(this.#transport, this.#peer, message, request, this.#timeoutMs);
+    this.#signal.throwIfAborted();
+    return response;
   }
+}
 
-  async #ask<Name extends keyof Questions>(name: Name, question: Questions[Name]): Promise<Answer<Name>> {
-    this.#signal.throwIfAborted();
-    const answer = await this.#transport.request(this.#peer, messages[name].kind, jsonBytes(question), {
-      timeoutMs: this.#timeoutMs,
-    });
-    this.#signal.throwIfAborted();
-    return decodeAnswer(answer);
-  }
+async function fetchWithin<Fetched>(
+  room: Room,
+  bytes: number,
+  fetch: () => Promise<Fetched>,
+): Promise<Fetched> {
+  // Tiny contents count as larger ones, because the transport limits the number of open requests.
+  const leave = await room.enter(Math.max(bytes, fetchedBytesMax / 16));
+  return fetch().finally(leave);
 }

@@ -3,15 +3,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
 import type { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
 import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { objectIn } from '../../peers/peer-json.ts';
+import type { TypedMessage } from '../../peers/typed-requests.ts';
 import type { Part } from '../../runtime/parts.ts';
 import type { Clock, Random } from '../../runtime/ports.ts';
 import { Timers } from '../../runtime/timers.ts';
 import { ChangedDatabases } from '../core/changed-databases.ts';
 import type { DatabaseNews } from '../core/stream-model.ts';
-import { type Answer, encodeAnswer, type Questions } from './codec.ts';
+import { type Answer, type Questions, streamMessages } from './codec.ts';
 import type { CopiedDatabases } from './copied-databases.ts';
 import {
   type BatchWish,
@@ -54,14 +53,10 @@ export class StreamSource implements Part {
       if (change === 'replaced') this.#changed.forget(identity);
       this.#note(identity);
     });
-    this.#answer<'streamNews'>(messages.streamNews, (question, isOldest) => this.#news(question, isOldest));
-    this.#answer<'streamBatch'>(messages.streamBatch, (question, isOldest) =>
-      this.#batch(question, isOldest),
-    );
-    this.#answer<'streamRevisions'>(messages.streamRevisions, (question, isOldest) =>
-      this.#revisions(question, isOldest),
-    );
-    this.#answer<'streamContent'>(messages.streamContent, ({ blob, database, start }) =>
+    this.#answer(streamMessages.streamNews, (question, isOldest) => this.#news(question, isOldest));
+    this.#answer(streamMessages.streamBatch, (question, isOldest) => this.#batch(question, isOldest));
+    this.#answer(streamMessages.streamRevisions, (question, isOldest) => this.#revisions(question, isOldest));
+    this.#answer(streamMessages.streamContent, ({ blob, database, start }) =>
       readContent(this.#replica(database), blob, start),
     );
   }
@@ -78,15 +73,14 @@ export class StreamSource implements Part {
     this.#waiting.fireAll();
   }
 
-  #answer<Name extends keyof Questions>(
-    message: (typeof messages)[Name],
-    work: (question: Questions[Name], isOldest: boolean) => Promise<Answer<Name>>,
+  #answer<Request, Response>(
+    message: TypedMessage<Request, Response>,
+    work: (question: Request, isOldest: boolean) => Promise<NoInfer<Response>>,
   ): void {
-    this.#context.inbox.answer(message, async (_from, bytes, isOldest) => {
-      const question: unknown = objectIn(bytes);
+    this.#context.inbox.answer(message, async (_from, question, isOldest) => {
       try {
         this.#mustBeOpen();
-        return encodeAnswer(await work(question as Questions[Name], isOldest));
+        return await work(question, isOldest);
       } catch (cause) {
         // The store may close while a batch is being read.
         this.#mustBeOpen();

@@ -9,7 +9,6 @@ import { Inbox } from '../../peers/inbox.ts';
 import { messages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { joined } from '../../peers/peer-frames.ts';
-import { objectIn } from '../../peers/peer-json.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -64,6 +63,7 @@ async function startSource(disk: MemoryStore): Promise<void> {
 
 const transport: StreamContext['transport'] = {
   linkState: () => ({ kind: 'up', sinceMs: 0 }),
+  reportMalformed: (error) => expect.unreachable(error.message),
   request: async (_peer, kind, bytes) => {
     asked.push(kind);
     await beforeAnswer(kind);
@@ -79,7 +79,7 @@ const transport: StreamContext['transport'] = {
 const withoutIds: StreamContext['transport'] = {
   ...transport,
   request: (peer, kind, bytes, options) => {
-    const question = { ...objectIn(joined(bytes)), ids: undefined };
+    const question = { ...JSON.parse(Buffer.from(joined(bytes)).toString()), ids: undefined };
     return transport.request(peer, kind, Buffer.from(JSON.stringify(question)), options);
   },
 };

@@ -25,7 +25,7 @@ import { type Writing, writeBatch } from './writing.ts';
 export interface StreamContext {
   readonly peer: string;
   readonly copied: CopiedDatabases;
-  readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
   readonly checkpointIdOf: (replica: Database) => string;
   /** The nodes whose writes come here on another way than through this peer. */

@@ -8,9 +8,10 @@
  */
 
 import { type Command, decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
+import { json, type ValueOf } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { objectIn } from '../../peers/peer-json.ts';
+import { declareRequest } from '../../peers/typed-requests.ts';
 
 export interface Late {
   /** The epoch in which the command was logged. */
@@ -19,18 +20,20 @@ export interface Late {
   readonly command: Extract<Command, { kind: 'write' | 'chunk' | 'blob' }>;
 }
 
-/** A revision that the leader cannot take. */
-export interface NotTaken {
-  readonly id: string;
-  readonly reason: string;
-  /** Contents of attachments that the group does not have. With them the leader could take the revision. */
-  readonly missing: readonly string[];
-}
+export type NotTaken = ValueOf<typeof notTaken>;
+export type LateAnswer = ValueOf<typeof lateWritesMessage.response>;
 
-export type LateAnswer =
-  | { readonly kind: 'taken'; readonly except: readonly NotTaken[] }
-  /** The group has no such database. */
-  | { readonly kind: 'unknown_database' };
+/** A revision that the leader cannot take. With the contents of the attachments in `missing` the leader could take it. */
+const notTaken = json.object({ id: json.string, reason: json.string, missing: json.strings });
+
+export const lateWritesMessage = declareRequest('lateWrites', {
+  // The bytes are a view of a larger buffer. The copy can be kept until it is logged.
+  request: { encode: encodeLate, decode: (bytes) => decodeLate(bytes.slice()) },
+  /** `unknown_database`: the group has no such database. */
+  response: json.union('kind', { taken: { except: json.array(notTaken) }, unknown_database: {} }),
+  timeoutMs: 15_000,
+  isRepeatable: true,
+});
 
 const epochBytes = 6;
 const lengthBytes = 2;
@@ -50,12 +53,4 @@ export function decodeLate(bytes: Uint8Array): Late {
   if (command.kind !== 'write' && command.kind !== 'chunk' && command.kind !== 'blob')
     throw new PeerRefusal(`a ${command.kind} is no late write`);
   return { epoch, identity, command };
-}
-
-/** @throws PeerRefusal */
-export function decodeLateAnswer(bytes: Uint8Array): LateAnswer {
-  const { except, kind } = objectIn(bytes);
-  if (kind === 'unknown_database') return { kind };
-  if (kind !== 'taken' || !Array.isArray(except)) throw new PeerRefusal('not an answer to late writes');
-  return { kind, except };
 }

@@ -19,12 +19,10 @@ import {
 import { formerLogOperations } from '../../log/catalog/former-log.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
 import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
-import { messages } from '../../peers/messages.ts';
-import { jsonBytes } from '../../peers/peer-json.ts';
 import { bringBack as bring } from './bringing-back.ts';
 import { RecoveredArrivals } from './recovered-arrivals.ts';
 import { worthRecovering } from './recovery.ts';
-import { decodeLate, decodeLateAnswer, encodeLate, type Late } from './recovery-codec.ts';
+import { decodeLate, encodeLate, type Late, lateWritesMessage } from './recovery-codec.ts';
 
 const ack: AckSettings = { policy: 'async', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const epoch = 3;
@@ -79,7 +77,8 @@ async function bringBack(
         ...late,
         identity: late.identity === old?.ledger.incarnation ? ledger.incarnation : late.identity,
       };
-      return decodeLateAnswer(jsonBytes(await arrivals.take(decodeLate(encodeLate(told)))));
+      const { decode, encode } = lateWritesMessage.response;
+      return decode(encode(await arrivals.take(decodeLate(encodeLate(told)))));
     },
   };
   await bring(context, entries, { epoch, lineage: log.lineage });
@@ -313,7 +312,7 @@ describe('A node that is brought what it cannot take now', () => {
     const follower = nodes.find((node) => node !== leader)!;
     const command = { kind: 'write', database: 1, revisions: [] } as const;
     const late = encodeLate({ epoch, identity: 'aa', command });
-    const asked = leader.ask(follower.name, messages.lateWrites.kind, late);
+    const asked = leader.ask(follower.name, lateWritesMessage.kind, late);
     await expect(asked).rejects.toMatchObject({ kind: 'refused', delivery: 'not_delivered' });
     expect(follower.defects).toEqual([]);
   });

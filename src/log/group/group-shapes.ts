@@ -1,0 +1,32 @@
+/** The shapes of a group's members and positions in JSON from a peer: for Raft's messages, a group's calls and state transfers. */
+
+import { json } from '../../peers/json-shapes.ts';
+import { isNodeId, isPeerUrl } from './node-id.ts';
+import type { LogIndex, Member, Membership, StatePoint, Term } from './raft/entry.ts';
+
+const isCount = (value: unknown) => typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+const index = json.satisfying((value): value is LogIndex => isCount(value), 'an index');
+const term = json.satisfying((value): value is Term => isCount(value), 'a term');
+
+export const nodeIdShape = json.satisfying(isNodeId, 'the id of a member');
+export const peerUrlShape = json.satisfying(isPeerUrl, 'the address of a node');
+export const memberKindShape = json.oneOf('voter', 'witness', 'learner');
+export const logPositionShape = json.object({ index, term });
+
+const member = json.objectOf<Member>({
+  id: nodeIdShape,
+  kind: memberKindShape,
+  url: peerUrlShape.optional(),
+});
+export const membershipShape = json.objectOf<Membership>({
+  members: json.array(member),
+  lineage: term,
+  leftBehind: json.array(member).optional(),
+});
+
+export const statePointShape = json.objectOf<StatePoint>({
+  index,
+  term,
+  membership: membershipShape.optional(),
+  epochs: json.array(json.object({ term, leader: nodeIdShape, firstIndex: index })),
+});
