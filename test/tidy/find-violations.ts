@@ -12,6 +12,7 @@ import {
   parsesAtAll,
 } from './naming-rules.ts';
 import { documentedNode } from './node-rules.ts';
+import { checkedMessages } from './peer-rules.ts';
 import type { Rule } from './rule.ts';
 import type { SourceFile } from './source-file.ts';
 
@@ -26,6 +27,7 @@ export const rules: readonly Rule[] = [
   honestTests,
   strategiesByTrait,
   codesNotWords,
+  checkedMessages,
   fileNames,
   namedExports,
   noBarrels,
