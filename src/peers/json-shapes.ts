@@ -34,10 +34,12 @@ type Needed<Of extends Fields> = {
   [Key in keyof Of]: undefined extends ValueOf<Of[Key]> ? never : Key;
 }[keyof Of];
 type Values<Of extends Fields> = { readonly [Key in keyof Of]: ValueOf<Of[Key]> };
+/** A field whose shape accepts undefined may be absent. */
 type ObjectOf<Of extends Fields> = Pick<Values<Of>, Needed<Of>> & Partial<Omit<Values<Of>, Needed<Of>>>;
 type UnionOf<Tag extends string, Of extends Record<string, Fields>> = {
   [Name in keyof Of]: Readonly<Record<Tag, Name>> & ObjectOf<Of[Name]>;
 }[keyof Of];
+/** The fields of that variant of `Value` whose tag is `Name`. */
 type Variant<Value, Tag extends keyof Value, Name> = Value extends unknown
   ? [Name] extends [Value[Tag]]
     ? FieldsOf<Omit<Value, Tag>>

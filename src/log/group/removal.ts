@@ -20,7 +20,7 @@
  * in by themselves (upkeep.ts).
  */
 
-import { json } from '../../peers/json-shapes.ts';
+import { json, type ValueOf } from '../../peers/json-shapes.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { nodeIdShape } from './group-shapes.ts';
 import { nameOf } from './node-id.ts';
@@ -29,18 +29,19 @@ import { memberOf } from './raft/membership.ts';
 import type { Raft } from './raft/state.ts';
 
 /** The members of a group, as one of them tells it. */
-export interface CommittedMembership {
+export type CommittedMembership = ValueOf<typeof committedMembershipShape>;
+export const committedMembershipShape = json.object({
   /** The founders tell which group it is. */
-  readonly founders: readonly NodeId[];
+  founders: json.array(nodeIdShape),
   /**
    * The membership was committed at this index. Of two memberships the one with the higher lineage is newer, and then the one
    * with the higher index.
    */
-  readonly index: number;
-  readonly lineage: number;
+  index: json.number,
+  lineage: json.number,
   /** Name and disk of each member. */
-  readonly members: readonly NodeId[];
-}
+  members: json.array(nodeIdShape),
+});
 
 export interface ToldMembership extends CommittedMembership {
   /** The name of the node that told it. */
@@ -88,13 +89,6 @@ function isNewer({ index, lineage }: ToldMembership, own: PlacedMembership): boo
   const { lineage: ownLineage } = own.membership;
   return lineage > ownLineage || (lineage === ownLineage && index > own.index);
 }
-
-export const committedMembershipShape = json.objectOf<CommittedMembership>({
-  founders: json.array(nodeIdShape),
-  index: json.number,
-  lineage: json.number,
-  members: json.array(nodeIdShape),
-});
 
 export interface RemovalContext {
   readonly now: () => number;
