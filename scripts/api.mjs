@@ -23,7 +23,11 @@ import { entries, manifest } from './package-entries.mjs';
  * The classes of the deprecated members in src/wiring/embedded.ts. A snapshot has the signatures of those members, but not the types
  * that they reach, which are most of the engine.
  */
-const engine = { EngineDatabase: 'database/database', EngineDatabases: 'database/databases' };
+const engine = {
+  EngineDatabase: 'database/database',
+  EngineDatabases: 'database/databases',
+  EngineFeed: 'database/feed/replica-feed',
+};
 /** A program cannot get the arguments of these constructors, so the snapshots leave them out. */
 const madeByThePackage = ['TercetClient', 'DatabaseClient', 'ReplicasClient', 'ReplicatedDatabase'];
 

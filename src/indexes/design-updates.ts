@@ -35,8 +35,8 @@ export class DesignUpdates {
       done: Promise.resolve(),
     };
     this.#rounds.set(design, rounds);
-    if (rounds.isNextWaiting || database.hasAll(rounds.wanted)) return rounds.done;
-    rounds.wanted = database.indexedNow();
+    if (rounds.isNextWaiting || database.feed.hasAll(rounds.wanted)) return rounds.done;
+    rounds.wanted = database.feed.indexedNow();
     rounds.isNextWaiting = true;
     rounds.done = rounds.done.then(() => this.#round(database, rounds));
     return rounds.done;

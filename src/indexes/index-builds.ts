@@ -86,7 +86,7 @@ export class IndexBuilds {
   async #bringUp(database: Database, { definition, reduce, wanted }: IndexWish): Promise<IndexState> {
     const name = nameOf(database, definition);
     const known = this.#states.get(name);
-    if (known !== undefined && database.hasAll(known.at)) return known;
+    if (known !== undefined && database.feed.hasAll(known.at)) return known;
     for (let building = this.#building.get(name); building; building = this.#building.get(name)) {
       building.task.waiting += 1;
       const state = await building.done;
@@ -123,10 +123,10 @@ export class IndexBuilds {
     let state = await this.#openState(database, definition);
     let changed = changedSince(database, state.overLimit);
     if (changed.length === 0) requireRunning(state);
-    if (database.hasAll(state.at)) return state;
+    if (database.feed.hasAll(state.at)) return state;
     const { index } = state;
-    const bytesMax = await database.indexBytesMax({ isAnew: state.at === undefined });
-    const feed = database.indexFeed(state.at);
+    const bytesMax = await database.admission.indexBytesMax({ isAnew: state.at === undefined });
+    const feed = database.feed.indexFeed(state.at);
     const underWay: Promise<IndexState>[] = [];
     const send = (take: () => Promise<IndexState>) => {
       // A batch may need several turns, and the next one begins where it ends.

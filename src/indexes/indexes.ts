@@ -183,7 +183,7 @@ export class NodeIndexes implements Indexes {
     reduce?: IndexReduce,
   ): Promise<OpenIndex> {
     const thread = this.#thread;
-    const wanted = database.indexedNow();
+    const wanted = database.feed.indexedNow();
     const current = () => this.#builds.current(database, update, { definition, reduce, wanted });
     let state = await thread.again(current);
     // An index stays open as long as the thread lives. A new thread has it up to the same place or further.
@@ -197,7 +197,7 @@ export class NodeIndexes implements Indexes {
     };
     return {
       rowCount: state.rowCount,
-      sequence: database.sequenceAt(state.at?.place ?? 0),
+      sequence: database.feed.sequenceAt(state.at?.place ?? 0),
       rows: (query) => {
         const first = async (index: number) => {
           if ((query.skip ?? 0) >= skipCountedMin) await thread.reduced(database, index, undefined);

@@ -121,8 +121,8 @@ export class IndexThreadClient {
   }
 }
 
-export function identityOf({ firstIncarnation, inTurn }: Database): IndexedDatabase {
-  return { incarnation: firstIncarnation, number: inTurn.keys.number };
+export function identityOf({ feed, inTurn }: Database): IndexedDatabase {
+  return { incarnation: feed.firstIncarnation, number: inTurn.keys.number };
 }
 
 function runsUserCode(question: IndexQuestion): boolean {

@@ -99,7 +99,7 @@ export class PeersOfClients implements RoamingClients {
     const name = databases.nameOf(identity) ?? identity;
     if (!databases.has(name) || this.#identityOf(name) !== identity) return { identity };
     const database = databases.get(name);
-    if (caughtUp !== undefined) await database.hasCaughtUpWith(caughtUp);
+    if (caughtUp !== undefined) await database.feed.hasCaughtUpWith(caughtUp);
     if (id === undefined) return { identity };
     if (version !== undefined) await keepLater(database, id, version);
     const here = version === undefined ? database.readLocal(id) : undefined;

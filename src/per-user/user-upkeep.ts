@@ -140,7 +140,7 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     const { id, revision } = leaf.document;
     const last = users.read(id, { revision, localSequence: true });
     const sequence = last.kind === 'found' ? last.document.localSequence : undefined;
-    return (sequence ?? 0) > (users.readThrough(since ?? this.#checkpoint(users)) ?? 0);
+    return (sequence ?? 0) > (users.feed.readThrough(since ?? this.#checkpoint(users)) ?? 0);
   }
 
   async #settle(user: string): Promise<void> {

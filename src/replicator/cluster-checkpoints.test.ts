@@ -22,11 +22,11 @@ test("a target's checkpoint counts only at a replica that has the writes, and on
   await checkpoints.writeCheckpoint('id', checkpoint, new AbortController().signal);
 
   expect(await checkpoints.readCheckpoint('id')).toBeUndefined();
-  await here.hasCaughtUpWith(lost.currentSequence());
+  await here.feed.hasCaughtUpWith(lost.currentSequence());
   expect(await checkpoints.readCheckpoint('id')).toEqual(checkpoint);
 
   await databases.delete('inbox');
-  await (await databases.create('inbox')).hasCaughtUpWith(lost.currentSequence());
+  await (await databases.create('inbox')).feed.hasCaughtUpWith(lost.currentSequence());
   await expect(checkpoints.verifyCheckpoint()).rejects.toMatchObject({ error: 'checkpoint_changed' });
   expect(await checkpoints.readCheckpoint('id')).toBeUndefined();
   await databases.close();

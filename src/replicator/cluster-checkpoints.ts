@@ -72,6 +72,6 @@ export class ClusterCheckpoints implements Checkpoints {
     if (position === undefined) return true;
     const { databases, name } = this.#options;
     const { chapter, incarnation: feed, place: through } = position;
-    return databases.get(name).hasReached({ kind: 'place', feed, through, ...(chapter && { chapter }) });
+    return databases.get(name).feed.hasReached({ kind: 'place', feed, through, ...(chapter && { chapter }) });
   }
 }

@@ -94,17 +94,20 @@ export class Questions {
     if (place?.isWhole === false) return { kind: own === undefined ? 'lacks' : 'filling' };
     if (own !== undefined) {
       // A write may be acknowledged before it is applied here, and by stand-ins alone before it is on this disk.
-      const isApplied = own.kind === 'holders' ? own.nodes.length > 1 : database.hasReached(own);
+      const isApplied = own.kind === 'holders' ? own.nodes.length > 1 : database.feed.hasReached(own);
       if (!isApplied) await database.ensureFullCommit();
       // The directory was put back, and the feed has given that place to another change.
-      if (own.kind !== 'holders' && own.chapter !== undefined && !database.hasReached(own))
+      if (own.kind !== 'holders' && own.chapter !== undefined && !database.feed.hasReached(own))
         return { kind: 'lacks' };
-    } else if (!marks.some((mark) => mark.kind !== 'holders' && database.hasReached(mark)))
+    } else if (!marks.some((mark) => mark.kind !== 'holders' && database.feed.hasReached(mark)))
       return { kind: 'lacks' };
     // The leader of a region notes a copy once it is committed, and applies it later.
     else if (databases.replication(database.name).region !== undefined) await database.ensureFullCommit();
     const namesChapter = marks.some((mark) => mark.kind !== 'holders' && mark.chapter !== undefined);
-    return { kind: 'holds', within: namesChapter ? markOf(database.visit()) : database.visibleMark() };
+    return {
+      kind: 'holds',
+      within: namesChapter ? markOf(database.feed.visit()) : database.feed.visibleMark(),
+    };
   }
 
   #answer<Question, Answer>(

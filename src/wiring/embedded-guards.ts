@@ -13,15 +13,17 @@ import { isJsonObject } from '../document/json/json-values.ts';
 import { isNestedDeeper } from '../document/json/nesting.ts';
 import { EncodingFault } from '../document/text/text-encoding.ts';
 import { failure } from '../errors/errors.ts';
+import type { Databases as EmbeddedDatabases } from './embedded.ts';
 
 /** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
 export function embeddedDatabases(
   databases: Databases,
   wholeness: NodeWholeness,
   onListenerError: (error: unknown) => void,
-): Databases {
+): Databases & EmbeddedDatabases {
   return withMembers(databases, {
     create: async (...all) => guarded(await databases.create(...all)),
+    load: async (...all) => guarded(await databases.load(...all)),
     get(name) {
       wholeness.requireReadable(name);
       return guarded(databases.get(name));
@@ -39,12 +41,28 @@ export function embeddedDatabases(
 }
 
 /** A program may compare databases, or use them as keys. */
-const guards = new WeakMap<Database, Database>();
+const guards = new WeakMap<Database, ReturnType<typeof guard>>();
 
-function guarded(database: Database): Database {
-  const edit: Database['edit'] = async (edits, options) => database.edit(edits.map(withCleanBody), options);
-  if (!guards.has(database)) guards.set(database, withMembers(database, { edit }));
+function guarded(database: Database) {
+  if (!guards.has(database)) guards.set(database, guard(database));
   return guards.get(database)!;
+}
+
+function guard(database: Database) {
+  const { feed } = database;
+  return withMembers(database, {
+    edit: async (edits, options?) => database.edit(edits.map(withCleanBody), options),
+    // Released programs find these members of the feed on the database.
+    changesAfter: feed.changesAfter.bind(feed),
+    hasAll: feed.hasAll.bind(feed),
+    hasCaughtUpWith: feed.hasCaughtUpWith.bind(feed),
+    hasReached: feed.hasReached.bind(feed),
+    indexFeed: feed.indexFeed.bind(feed),
+    indexedNow: feed.indexedNow.bind(feed),
+    mayHaveChangedSince: feed.mayHaveChangedSince.bind(feed),
+    readThrough: feed.readThrough.bind(feed),
+    visibleMark: feed.visibleMark.bind(feed),
+  });
 }
 
 /** Answers are made of the stored bytes without a look at them, so even a line end in a body would break an answer. */
@@ -67,12 +85,15 @@ function withCleanBody(edit: DocumentEdit): DocumentEdit {
   }
 }
 
-function withMembers<Engine extends object>(engine: Engine, own: Partial<Engine>): Engine {
+function withMembers<Engine extends object, Own extends Partial<Engine>>(
+  engine: Engine,
+  own: Own,
+): Own & Engine {
   return new Proxy(engine, {
     get(_, key) {
       const member: unknown = Reflect.get(Object.hasOwn(own, key) ? own : engine, key);
       // Methods reach private fields, which a proxy does not have.
       return typeof member === 'function' ? member.bind(engine) : member;
     },
-  });
+  }) as Own & Engine;
 }

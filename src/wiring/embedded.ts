@@ -5,6 +5,7 @@
 
 import type { Database as EngineDatabase } from '../database/database.ts';
 import type { Databases as EngineDatabases } from '../database/databases.ts';
+import type { ReplicaFeed as EngineFeed } from '../database/feed/replica-feed.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
@@ -95,7 +96,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ applySettings: EngineDatabase['applySettings'];
   /** @deprecated */ readonly blobs: EngineDatabase['blobs'];
   /** @deprecated */ readonly bytesMax: EngineDatabase['bytesMax'];
-  /** @deprecated */ changesAfter: EngineDatabase['changesAfter'];
+  /** @deprecated */ changesAfter: EngineFeed['changesAfter'];
   /** @deprecated */ compact: EngineDatabase['compact'];
   /** @deprecated */ compactAll: EngineDatabase['compactAll'];
   /** @deprecated */ conflicts: EngineDatabase['conflicts'];
@@ -107,22 +108,22 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ documentCount: EngineDatabase['documentCount'];
   /** @deprecated */ ensureFullCommit: EngineDatabase['ensureFullCommit'];
   /** @deprecated */ explainConflict: EngineDatabase['explainConflict'];
-  /** @deprecated */ hasAll: EngineDatabase['hasAll'];
-  /** @deprecated */ hasCaughtUpWith: EngineDatabase['hasCaughtUpWith'];
+  /** @deprecated */ hasAll: EngineFeed['hasAll'];
+  /** @deprecated */ hasCaughtUpWith: EngineFeed['hasCaughtUpWith'];
   /** @deprecated */ readonly hasConflictList: EngineDatabase['hasConflictList'];
-  /** @deprecated */ hasReached: EngineDatabase['hasReached'];
+  /** @deprecated */ hasReached: EngineFeed['hasReached'];
   /** @deprecated */ readonly hasValidation: EngineDatabase['hasValidation'];
   /** @deprecated */ history: EngineDatabase['history'];
   /** @deprecated */ holdCompaction: EngineDatabase['holdCompaction'];
   /** @deprecated */ readonly inTurn: EngineDatabase['inTurn'];
   /** @deprecated */ readonly incarnation: EngineDatabase['incarnation'];
-  /** @deprecated */ indexFeed: EngineDatabase['indexFeed'];
-  /** @deprecated */ indexedNow: EngineDatabase['indexedNow'];
+  /** @deprecated */ indexFeed: EngineFeed['indexFeed'];
+  /** @deprecated */ indexedNow: EngineFeed['indexedNow'];
   /** @deprecated */ insert: EngineDatabase['insert'];
   /** @deprecated */ readonly lastEntry: EngineDatabase['lastEntry'];
   /** @deprecated */ readonly leaderless: EngineDatabase['leaderless'];
   /** @deprecated */ localDocuments: EngineDatabase['localDocuments'];
-  /** @deprecated */ mayHaveChangedSince: EngineDatabase['mayHaveChangedSince'];
+  /** @deprecated */ mayHaveChangedSince: EngineFeed['mayHaveChangedSince'];
   /** @deprecated */ readonly mending: EngineDatabase['mending'];
   /** @deprecated */ openConflicts: EngineDatabase['openConflicts'];
   /** @deprecated */ openRevisions: EngineDatabase['openRevisions'];
@@ -135,7 +136,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ readLocal: EngineDatabase['readLocal'];
   /** @deprecated */ readOpenRevisions: EngineDatabase['readOpenRevisions'];
   /** @deprecated */ readSynced: EngineDatabase['readSynced'];
-  /** @deprecated */ readThrough: EngineDatabase['readThrough'];
+  /** @deprecated */ readThrough: EngineFeed['readThrough'];
   /** @deprecated */ readable: EngineDatabase['readable'];
   /** @deprecated */ refusalOf: EngineDatabase['refusalOf'];
   /** @deprecated */ replaceLocal: EngineDatabase['replaceLocal'];
@@ -155,6 +156,6 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ submit: EngineDatabase['submit'];
   /** @deprecated */ tombstoneCount: EngineDatabase['tombstoneCount'];
   /** @deprecated */ transact: EngineDatabase['transact'];
-  /** @deprecated */ visibleMark: EngineDatabase['visibleMark'];
+  /** @deprecated */ visibleMark: EngineFeed['visibleMark'];
   /** @deprecated */ writeLocal: EngineDatabase['writeLocal'];
 }

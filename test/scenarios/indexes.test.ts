@@ -147,27 +147,37 @@ describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
 
 /** Changes how far an index is said to have come when it asks for the changes since. */
 function saying(change: (seen: IndexedPlace, database: Database) => IndexedPlace): Bug {
-  return (database) =>
-    new Proxy(database, {
-      get(target, name) {
-        if (name === 'indexFeed')
-          return (seen: IndexedPlace | undefined) => target.indexFeed(seen && change(seen, target));
-        const value: unknown = Reflect.get(target, name, target);
-        return typeof value === 'function' ? value.bind(target) : value;
-      },
-    });
+  return (database) => {
+    const { feed } = database;
+    const indexFeed = (seen: IndexedPlace | undefined) => feed.indexFeed(seen && change(seen, database));
+    return replacing(database, 'feed', replacing(feed, 'indexFeed', indexFeed));
+  };
+}
+
+function replacing<Part extends object, Name extends keyof Part>(
+  part: Part,
+  replaced: Name,
+  by: Part[Name],
+): Part {
+  return new Proxy(part, {
+    get(target, name) {
+      if (name === replaced) return by;
+      const value: unknown = Reflect.get(target, name, target);
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
 }
 
 const bugs: readonly { readonly name: string; readonly open: Open; readonly bug: Bug }[] = [
   {
     name: 'purges are kept from the index',
     open: worlds['a follower of a single-leader database']!,
-    bug: saying((seen, database) => ({ ...seen, purged: database.indexedNow().purged })),
+    bug: saying((seen, database) => ({ ...seen, purged: database.feed.indexedNow().purged })),
   },
   {
     name: 'places of lost changes count as places of the new ones',
     open: worlds['a leaderless database']!,
-    bug: saying((seen, database) => ({ ...seen, chapter: database.indexedNow().chapter })),
+    bug: saying((seen, database) => ({ ...seen, chapter: database.feed.indexedNow().chapter })),
   },
 ];
 

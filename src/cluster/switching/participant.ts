@@ -161,19 +161,19 @@ export class Participant {
     { op }: SwitchQuestion,
   ): Omit<ToldStanding, 'bytes'> {
     const { copying, databases, region, store } = this.#context;
-    const { chapters, incarnation, name, place } = database;
+    const { feed, incarnation, name, place } = database;
     const counters = countersText(countersOf(store, new DatabaseKeys(databases.numberOf(name))));
     const { copy, hindrance, ...figures } = copying.standing(name);
     return {
       ...figures,
       documents: database.documentCount(),
-      own: { incarnation, place, chapter: chapterAt(chapters, place), counters },
+      own: { incarnation, place, chapter: chapterAt(feed.chapters, place), counters },
       copy: copy && switching && { ...copy, incarnation: switching.base },
       isFollower: this.#logOf(name) === region.log && !region.log.isLeading,
       hindrance: this.#hindrance(name, switching) ?? hindrance,
       feed:
         op === 'end' || op === 'gather'
-          ? { chapters, landmarks: this.#begun.get(name)?.landmarks?.all ?? [] }
+          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.all ?? [] }
           : undefined,
     };
   }

@@ -72,7 +72,7 @@ test('what a user stores is counted before it is stored, and what is refused or 
 
     async function send(sent: Upload): Promise<boolean> {
       const id = `${count++}`.padEnd(sent.idLength, '-');
-      const room = database.room()!;
+      const room = database.admission.room()!;
       const [attachments, contents] = [[] as AttachmentEdit[], new Map<string, Buffer>()];
       let isWritten = false;
       try {

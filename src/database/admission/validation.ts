@@ -25,13 +25,13 @@ import { type RenderOptions, renderDocument } from '../../document/document.ts';
 import { failure, onceBegun, type TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
+import type { Database } from '../database.ts';
 import type {
   Author,
   DesignText,
   DocumentRevision,
   EditOutcome,
   JudgedWrite,
-  SecurityObject,
   ValidationFunctions,
 } from '../model.ts';
 import { allDocuments } from '../reading/all-documents.ts';
@@ -75,11 +75,6 @@ export interface ValidationContext extends ReadContext {
   readonly judge?: Judge | undefined;
 }
 
-export interface ValidationHost {
-  readonly preview: <Result>(work: (turn: Turn) => Result) => Result;
-  readonly security: () => SecurityObject;
-}
-
 interface AnyWrite extends JudgedWrite {
   readonly id: string;
 }
@@ -98,14 +93,14 @@ interface Placed<Write> {
 
 export class Validation {
   readonly #context: ValidationContext;
-  readonly #host: ValidationHost;
+  readonly #database: Database;
   readonly #designs = new Map<string, DesignText>();
   #functions: ValidationFunctions | undefined;
   #inherited: Inherited;
 
-  constructor(context: ValidationContext, host: ValidationHost, designs: readonly DesignText[]) {
+  constructor(context: ValidationContext, database: Database, designs: readonly DesignText[]) {
     this.#context = context;
-    this.#host = host;
+    this.#database = database;
     for (const design of designs) this.#designs.set(design.id, design);
     this.#renew();
   }
@@ -210,7 +205,7 @@ export class Validation {
       const texts: string[] = [];
       const asked: Placed<Write>[] = [];
       let length = 0;
-      this.#host.preview((turn) => {
+      this.#database.preview((turn) => {
         const hasRoom = () =>
           texts.length < proposalsAtOnce && length < textAtOnce && turn.cost < turnCostMax;
         for (; next < writes.length && hasRoom(); next++) {
@@ -259,7 +254,7 @@ export class Validation {
   #argumentsOf({ document, former }: Proposal, author: Author): string {
     const proposed = textOf(renderDocument(document));
     const replaced = former === undefined ? 'null' : textOf(renderDocument(former, shownToFunctions));
-    return `[${proposed},${replaced},${JSON.stringify(userContext(this.#context.name, author))},${JSON.stringify(this.#host.security())}]`;
+    return `[${proposed},${replaced},${JSON.stringify(userContext(this.#context.name, author))},${JSON.stringify(this.#database.security())}]`;
   }
 }
 

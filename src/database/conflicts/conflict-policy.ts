@@ -7,7 +7,7 @@
 import type { StrategyName } from '../../config/strategies.ts';
 import type { ResolverRule } from '../../document/merge/resolve.ts';
 import type { DatabaseContext } from '../context.ts';
-import { type DatabaseSettings, resolverIn } from '../settings.ts';
+import type { Database } from '../database.ts';
 
 export interface ConflictPolicy {
   readonly rule: ResolverRule;
@@ -45,21 +45,19 @@ const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
 /** Reads the policy of one replica from its present settings. */
 export class ConflictRules {
   readonly #context: DatabaseContext;
-  readonly #settings: () => DatabaseSettings;
-  readonly #hasValidation: () => boolean;
+  readonly #database: Database;
   readonly #strategy: StrategyName;
 
-  constructor(context: DatabaseContext, settings: () => DatabaseSettings, hasValidation: () => boolean) {
+  constructor(context: DatabaseContext, database: Database) {
     this.#context = context;
-    this.#settings = settings;
-    this.#hasValidation = hasValidation;
+    this.#database = database;
     const isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
     this.#strategy = context.leaderless ? 'leaderless' : isSingleLeader ? 'single-leader' : 'multi-leader';
   }
 
   /** The policy that the settings name, also while it is not in force. */
   get chosen(): ConflictPolicy | undefined {
-    const named = this.#context.leaderless?.resolver() ?? resolverIn(this.#settings());
+    const named = this.#context.leaderless?.resolver() ?? this.#database.resolver();
     return policies[this.#strategy].find(({ rule }) => rule === named);
   }
 
@@ -86,6 +84,6 @@ export class ConflictRules {
     const { chosen } = this;
     if (chosen === undefined || chosen.rule === 'last-write-wins') return chosen;
     const { isBootstrapping, name } = this.#context;
-    return !areFunctionsKnown || this.#hasValidation() || isBootstrapping?.(name) ? undefined : chosen;
+    return !areFunctionsKnown || this.#database.hasValidation || isBootstrapping?.(name) ? undefined : chosen;
   }
 }

@@ -75,7 +75,7 @@ describe('The changes feed', () => {
         await commit.apply(store, work);
         store.commit = commit;
         // From now on, the database knows that it has everything up to that place of the other feed.
-        resolve(database.hasCaughtUpWith(`4-${other}`));
+        resolve(database.feed.hasCaughtUpWith(`4-${other}`));
         await new Promise(setImmediate);
       };
     });

@@ -48,22 +48,22 @@ it('shows a document as it was when the feed began, although it changed since', 
   const database = await openTestDatabase(interruptible.store);
   const first = await write(database, 'a', { n: 1 });
   await write(database, 'b', {});
-  const feed = database.indexFeed(undefined);
+  const feed = database.feed.indexFeed(undefined);
   interruptible.during = () => write(database, 'a', { n: 2 }, first);
   expect(await contents(feed)).toEqual({ a: '{"n":1}', b: '{}' });
-  expect(await contents(database.indexFeed(feed.end))).toEqual({ a: '{"n":2}' });
-  expect(database.hasAll(feed.end)).toBe(false);
-  expect(database.hasAll(database.indexFeed(feed.end).end)).toBe(true);
+  expect(await contents(database.feed.indexFeed(feed.end))).toEqual({ a: '{"n":2}' });
+  expect(database.feed.hasAll(feed.end)).toBe(false);
+  expect(database.feed.hasAll(database.feed.indexFeed(feed.end).end)).toBe(true);
 });
 
 it('names documents that were purged since', async () => {
   const database = await openTestDatabase();
   const revision = await write(database, 'a', {});
   await write(database, 'b', {});
-  const { end } = database.indexFeed(undefined);
+  const { end } = database.feed.indexFeed(undefined);
   await database.purge(new Map([['a', [revision]]]));
-  expect(database.hasAll(end)).toBe(false);
-  expect(await contents(database.indexFeed(end))).toEqual({ a: undefined });
+  expect(database.feed.hasAll(end)).toBe(false);
+  expect(await contents(database.feed.indexFeed(end))).toEqual({ a: undefined });
 });
 
 it('begins anew for an index that is ahead of what the disk kept', async () => {
@@ -80,11 +80,11 @@ it('begins anew for an index that is ahead of what the disk kept', async () => {
   const forgetful = createMemoryStore();
   await forgetful.commit(operations);
   await write(database, 'lost', {});
-  const { end } = database.indexFeed(undefined);
+  const { end } = database.feed.indexFeed(undefined);
 
   const back = await opened(forgetful);
   for (const id of ['x', 'y', 'z']) await write(back, id, {});
-  const feed = back.indexFeed(end);
+  const feed = back.feed.indexFeed(end);
   expect(feed.isAnew).toBe(true);
   expect(Object.keys(await contents(feed))).toEqual(['a', 'x', 'y', 'z']);
 });
@@ -93,13 +93,13 @@ it('begins anew for an index that did not see a deletion before it was forgotten
   const database = await openLeaderlessDatabase();
   const first = await write(database, 'a', {});
   await write(database, 'b', {});
-  const seen = database.indexFeed(undefined).end;
+  const seen = database.feed.indexFeed(undefined).end;
   const [deleted] = await database.edit([
     { id: 'a', base: first, deleted: true, body: Buffer.from('{}'), attachments: [] },
   ]);
-  const after = database.indexFeed(undefined).end;
+  const after = database.feed.indexFeed(undefined).end;
   if (deleted?.kind !== 'written') throw new Error('not deleted');
   expect(await database.leaderless?.forgetTombstones(new Map([['a', [deleted.revision]]]))).toEqual(['a']);
-  expect(database.indexFeed(seen).isAnew).toBe(true);
-  expect(database.indexFeed(after).isAnew).toBe(false);
+  expect(database.feed.indexFeed(seen).isAnew).toBe(true);
+  expect(database.feed.indexFeed(after).isAnew).toBe(false);
 });

@@ -44,7 +44,7 @@ async function replicaOf(
 }
 
 function sequencesOf({ databases }: TestReplica): readonly string[] {
-  return [1, 2, 3, 4].map((place) => databases.get('ledger').sequenceAt(place));
+  return [1, 2, 3, 4].map((place) => databases.get('ledger').feed.sequenceAt(place));
 }
 
 async function idsSince({ databases }: TestReplica, since: string): Promise<string> {

@@ -10,9 +10,10 @@ import type { Clock } from '../../runtime/ports.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import { type DatabaseKeys, keyKinds } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
+import type { Database } from '../database.ts';
 import type { EditOutcome } from '../model.ts';
 import type { DocumentContext } from '../reading/reads.ts';
-import { type ApplySettings, applyAccepted } from '../writing/apply.ts';
+import { applyAccepted } from '../writing/apply.ts';
 import type { Turn } from '../writing/turn.ts';
 import { inTurns, whileRoom } from '../writing/turn-cost.ts';
 import { applyBurial, applyForgetting } from './forgetting.ts';
@@ -36,18 +37,6 @@ interface LeaderlessContext {
   readonly clock: Clock;
 }
 
-/** The part that is read before the database is open. */
-export interface OpenedTree {
-  readonly tree: HashTree;
-}
-
-/** The functions of the database that this part uses. */
-export interface LeaderlessHost {
-  readonly submit: <Result>(work: (turn: Turn) => Result) => Promise<Result>;
-  readonly settings: () => ApplySettings;
-  readonly counters: () => LeaderlessCounters | undefined;
-}
-
 /** Names a revision of a document. */
 export interface NamedRevision {
   readonly id: string;
@@ -66,15 +55,15 @@ export class LeaderlessPart {
   /** The hash tree, for comparing replicas. */
   readonly tree: HashTree;
   readonly #context: LeaderlessContext;
-  readonly #host: LeaderlessHost;
+  readonly #database: Database;
   readonly #turnContext: LeaderlessTurnContext;
 
-  constructor(context: LeaderlessContext, options: LeaderlessOptions & OpenedTree, host: LeaderlessHost) {
+  constructor(context: LeaderlessContext, options: LeaderlessOptions, tree: HashTree, database: Database) {
     this.#context = context;
-    this.#host = host;
-    this.tree = options.tree;
+    this.#database = database;
+    this.tree = tree;
     const { clock, digest, keys, store } = context;
-    const { node, resolver, tree } = options;
+    const { node, resolver } = options;
     this.#turnContext = { store, keys, digest, tree, node, resolver, nowMs: () => clock.now() };
   }
 
@@ -85,7 +74,7 @@ export class LeaderlessPart {
 
   /** Whether the hash tree is still being built, because the database had another strategy. */
   get isTreeStale(): boolean {
-    return this.#host.counters()?.isTreeStale === true;
+    return this.#database.counters.leaderless?.isTreeStale === true;
   }
 
   /** This part of a turn, for the database. */
@@ -114,12 +103,12 @@ export class LeaderlessPart {
    */
   noteWhole(since: string): Promise<void> {
     const key = this.#context.keys.single(keyKinds.whole);
-    return this.#host.submit((turn) => turn.add({ kind: 'put', key, value: encoder.encode(since) }));
+    return this.#database.submit((turn) => turn.add({ kind: 'put', key, value: encoder.encode(since) }));
   }
 
   /** The number of graves, and the number and size of revisions in quarantine. */
   counts(): Pick<LeaderlessCounters, 'graves' | 'quarantined' | 'quarantinedBytes'> {
-    return this.#host.counters() ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
+    return this.#database.counters.leaderless ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
   }
 
   /** Deleted documents in a part of the changes feed. */
@@ -168,7 +157,9 @@ export class LeaderlessPart {
    * outcome names the resulting revision, or is `not_found`.
    */
   acceptQuarantined(revisions: readonly NamedRevision[]): Promise<EditOutcome[]> {
-    return this.#inTasks(revisions, (turn, named) => applyAccepted(turn, named, this.#host.settings()));
+    return this.#inTasks(revisions, (turn, named) =>
+      applyAccepted(turn, named, this.#database.applySettings()),
+    );
   }
 
   /** Deletes revisions from quarantine. False for those that were not there. */
@@ -186,7 +177,7 @@ export class LeaderlessPart {
     for (let at = 0; at < items.length; at += documentsPerTask) {
       const part = items.slice(at, at + documentsPerTask);
       const takeSome = (rest: readonly Item[]) =>
-        this.#host.submit((turn) => Array.from(whileRoom(turn, rest), (item) => work(turn, item)));
+        this.#database.submit((turn) => Array.from(whileRoom(turn, rest), (item) => work(turn, item)));
       results.push(...(await inTurns(part, takeSome)));
     }
     return results;

@@ -12,7 +12,6 @@ import { markUnstored } from '../../document/graph/graph-trimming.ts';
 import { deriveRevision, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
 import { isLeaf, nodeOf } from '../../document/graph/revision-graph.ts';
 import { tombstonesGraph } from '../../leaderless/core/graves.ts';
-import type { Sums } from '../../leaderless/core/hash-buckets.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import {
   blobOf,
@@ -31,21 +30,10 @@ import { applyBurial } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { endScan } from '../reading/reads.ts';
 import { storedAttachment } from '../reading/whole-documents.ts';
-import type { Blobs } from '../storage/blobs.ts';
 import { type BodyRecord, decodeBody, decodeHead, decodeHeadBody } from '../storage/records.ts';
-import { type ApplySettings, applyTogether } from '../writing/apply.ts';
-import type { Counters, LostDocument, Turn } from '../writing/turn.ts';
+import { applyTogether } from '../writing/apply.ts';
+import type { LostDocument } from '../writing/turn.ts';
 import { type Books, type LostHead, type Recount, recount, scanForRecount } from './recount.ts';
-
-export interface MendingHost {
-  readonly submit: <Result>(work: (turn: Turn) => Result) => Promise<Result>;
-  readonly settings: () => ApplySettings;
-  readonly blobs: Blobs;
-  readonly counters: () => Counters;
-  readonly buckets: ReadonlyMap<number, number>;
-  /** The present sums of the hash tree. */
-  readonly sums: () => Sums | undefined;
-}
 
 /** A document of which some parts must come from another replica. */
 export interface Damaged {
@@ -129,7 +117,7 @@ const emptyBytes = 2;
 
 export class Mending {
   readonly #context: DatabaseContext;
-  readonly #host: MendingHost;
+  readonly #database: Database;
   readonly #lost = new Map<string, Lost>();
   #recounting: Promise<unknown> = Promise.resolve();
   /** Names of the lost keys that were handled already. */
@@ -139,9 +127,9 @@ export class Mending {
   /** Document → the lost blobs that it names. */
   #naming: ReadonlyMap<string, readonly string[]> = new Map();
 
-  constructor(context: DatabaseContext, host: MendingHost) {
+  constructor(context: DatabaseContext, database: Database) {
     this.#context = context;
-    this.#host = host;
+    this.#database = database;
   }
 
   /** The damaged documents, for turns. */
@@ -159,7 +147,7 @@ export class Mending {
       this.#naming = await this.#namingAny(this.#lostBlobs(lostKeys));
     }
     const blobs = this.#lostBlobs(lostKeys);
-    this.#host.blobs.noteLost(blobs);
+    this.#database.blobs.noteLost(blobs);
     const leaves = await this.#lostLeaves(lostKeys);
     const partly = new Set(leaves.keys());
     for (const [id, named] of this.#naming) if (named.some((blob) => blobs.has(blob))) partly.add(id);
@@ -189,7 +177,7 @@ export class Mending {
    */
   async countMissing(): Promise<void> {
     await this.#recounting;
-    const { areConflictsCounted, areConflictsListed, leaderless } = this.#host.counters();
+    const { areConflictsCounted, areConflictsListed, leaderless } = this.#database.counters;
     const lacksTree = this.#context.leaderless !== undefined && leaderless?.isTreeStale === true;
     const isMissing = (areConflictsCounted && areConflictsListed) !== true || lacksTree;
     if (isMissing && this.#lostKeys().length === 0) await this.#recount([]);
@@ -201,9 +189,9 @@ export class Mending {
     if (lost === undefined) return { salvaged: [], missing: [] };
     const known = revisionsIn(copies);
     const own = lost.salvaged.filter(({ revision }) => !known.has(revision));
-    await this.#host.submit((turn) => {
+    await this.#database.submit((turn) => {
       turn.replaceLost(id);
-      const outcomes = applyTogether(turn, [...copies, ...own], this.#host.settings());
+      const outcomes = applyTogether(turn, [...copies, ...own], this.#database.applySettings());
       // If one copy fails, nothing is stored. Otherwise the others would replace the failed revision.
       for (const outcome of outcomes) if (outcome.kind === 'failed') throw outcome.error;
     });
@@ -223,7 +211,7 @@ export class Mending {
 
   /** Records that a lost document is deleted and forgotten. */
   async forget(id: string, tombstones: readonly Revision[]): Promise<void> {
-    await this.#host.submit((turn) => {
+    await this.#database.submit((turn) => {
       turn.replaceLost(id);
       if (turn.leaderless === undefined) return;
       const idDigest = turn.leaderless.graves.idDigest(id);
@@ -236,7 +224,7 @@ export class Mending {
   dropLocal(id: string): Promise<boolean> {
     const { keys, store } = this.#context;
     const key = keys.ofText(keyKinds.local, id);
-    return this.#host.submit((turn) => {
+    return this.#database.submit((turn) => {
       const isStillLost = unlessLost(() => [store.get(key)]) === undefined;
       if (isStillLost) turn.add({ kind: 'delete', key });
       return isStillLost;
@@ -270,7 +258,7 @@ export class Mending {
     const areIdsLost =
       books.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(kindOf(key))));
     const onIds = async (ids: readonly string[]) => {
-      if (ids.length > 0) await this.#host.submit((turn) => turn.leaderless?.nameAgain(ids));
+      if (ids.length > 0) await this.#database.submit((turn) => turn.leaderless?.nameAgain(ids));
     };
     const found = await recount({ keys, digest, lostKeys, ...(areIdsLost && { onIds }) }, books);
     if (lostKeys.length === 0 && books.lost.length > 0) return;
@@ -282,7 +270,7 @@ export class Mending {
       ...found,
       strayConflicts: [...found.strayConflicts, ...lostKeys.filter(isListed)],
     });
-    await this.#host.submit((turn) => {
+    await this.#database.submit((turn) => {
       for (const key of doomed) turn.add({ kind: 'delete', key });
       for (const { id, sequence } of found.unlisted) {
         if (turn.head(id)?.sequence === sequence) turn.listAgain(id);
@@ -295,13 +283,13 @@ export class Mending {
   async #listConflicts({ strayConflicts, unlistedConflicts }: Recount): Promise<void> {
     for (let at = 0; at < strayConflicts.length; at += listedTogether) {
       const strays = strayConflicts.slice(at, at + listedTogether);
-      await this.#host.submit((turn) => {
+      await this.#database.submit((turn) => {
         for (const key of strays) turn.add({ kind: 'delete', key });
       });
     }
     for (let at = 0; at < unlistedConflicts.length; at += listedTogether) {
       const ids = unlistedConflicts.slice(at, at + listedTogether);
-      await this.#host.submit((turn) => {
+      await this.#database.submit((turn) => {
         for (const id of ids) turn.listConflictAgain(id);
       });
     }
@@ -310,13 +298,13 @@ export class Mending {
   /** Reads the counters and starts the scan within a turn. No write is unfinished then, so both show the same moment. */
   async #books(): Promise<Books> {
     let books: Books | undefined;
-    await this.#host.submit(() => {
+    await this.#database.submit(() => {
       // A turn may run again. The scan of the first run must then end.
       if (books !== undefined) void endScan(books.scan);
       const lost: Entry[] = [];
-      const { buckets, counters, sums } = this.#host;
+      const { counters, feed, leaderless } = this.#database;
       const scan = scanForRecount(this.#context, lost);
-      books = { counters: counters(), buckets: new Map(buckets), sums: sums(), scan, lost };
+      books = { counters, buckets: new Map(feed.buckets), sums: leaderless?.tree.copyOfSums(), scan, lost };
     });
     return books!;
   }
@@ -389,7 +377,7 @@ export class Mending {
 
   /** Whether the revision is a leaf that needs its body. Otherwise the body is marked as forgotten, as by a compaction. */
   #needsBody(id: string, revision: Revision): Promise<boolean> {
-    return this.#host.submit((turn) => {
+    return this.#database.submit((turn) => {
       const head = turn.head(id);
       if (head !== undefined && head.winner !== revision && isLeaf(head.graph, revision)) return true;
       turn.setBody(id, revision, undefined);
@@ -413,7 +401,7 @@ export class Mending {
   async #ownersOfChunks(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, string>> {
     const chunks = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk);
     if (chunks.length === 0) return new Map();
-    const owners = await this.#host.blobs.ownersOf(new Set(chunks.map(chunkSetOf)));
+    const owners = await this.#database.blobs.ownersOf(new Set(chunks.map(chunkSetOf)));
     const strays = chunks.filter((key) => !owners.has(chunkSetOf(key)));
     const areRecordsLost = lostKeys.some((key) => kindOf(key) === keyKinds.blob);
     if (strays.length > 0 && !areRecordsLost)

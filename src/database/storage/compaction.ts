@@ -18,6 +18,7 @@ import { unlessLost } from '../../store/changed-on-disk.ts';
 import { bodyKeyParts, keyKinds, kindOf, textOf } from '../../store/keys.ts';
 import type { Entry } from '../../store/store.ts';
 import { needsMarks } from '../conflicts/turn-marks.ts';
+import type { DatabaseContext } from '../context.ts';
 import { stretchesIn, tidied } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantined } from '../leaderless/quarantine.ts';
 import type { ReadContext } from '../reading/reads.ts';
@@ -51,17 +52,52 @@ export function isCompactionOwed(
   return compactions !== done?.compactions;
 }
 
-export interface CompactionContext extends ReadContext {
+interface CompactionContext extends DatabaseContext {
   readonly settings: () => ApplySettings & DatabaseSettings;
   readonly writer: Writer;
   readonly blobs: Blobs;
-  /** Whether writes come from a log that all replicas apply. */
-  readonly isLogged?: boolean;
   /** Returns true after the database was deleted or closed. Compaction then stops where it is. */
   readonly stopped: () => boolean;
 }
 
-export async function compactDatabase(context: CompactionContext): Promise<void> {
+/** Runs the compactions of one replica: one at a time, and none while somebody holds its records (record-holds.ts). */
+export class Compactor {
+  running: Promise<void> | undefined;
+  readonly #context: CompactionContext;
+  #isRequested = false;
+
+  constructor(context: CompactionContext) {
+    this.#context = context;
+  }
+
+  /** If a compaction is running, another one follows it. @returns {@link running} */
+  request(): Promise<void> | undefined {
+    if (!this.#isRequested) {
+      this.#isRequested = true;
+      this.#runWhenFree();
+    }
+    return this.running;
+  }
+
+  #runWhenFree(): void {
+    this.#context.holds.whenFree(this.#context.keys.number, () => {
+      if (this.#isRequested && !this.#context.stopped()) this.running ??= this.#run();
+    });
+  }
+
+  async #run(): Promise<void> {
+    const { holds, keys, onBackgroundFailure, stopped } = this.#context;
+    while (this.#isRequested && !holds.isHeld(keys.number) && !stopped()) {
+      this.#isRequested = false;
+      await compactDatabase(this.#context).catch((cause) => onBackgroundFailure('compaction', cause));
+    }
+    // This must happen before anything else runs, so that the next request starts a new compaction.
+    this.running = undefined;
+    this.#runWhenFree();
+  }
+}
+
+async function compactDatabase(context: CompactionContext): Promise<void> {
   const { compactions } = context.settings();
   await context.writer.submit((turn) => turn.countSupersededAnew());
   await forgetOldBodies(context);

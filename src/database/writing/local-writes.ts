@@ -7,11 +7,12 @@ import type { DatabaseKeys } from '../../store/keys.ts';
 import { keyKinds } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 import { idsToMerge, mergeArrived, togetherWhileRoom } from '../conflicts/siblings.ts';
+import type { Database } from '../database.ts';
 import { applyLocal } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import { decodeSettings, encodeSettings } from '../settings.ts';
-import type { BlobContent, Blobs } from '../storage/blobs.ts';
+import type { BlobContent } from '../storage/blobs.ts';
 import { forgetPurges, recordPurge } from '../storage/purge-records.ts';
 import type { ApplySettings } from './apply.ts';
 import { applyEdits, applyPurge, applyTogether } from './apply.ts';
@@ -26,25 +27,20 @@ export interface InTurnContext {
   readonly settings: () => ApplySettings & DatabaseSettings;
 }
 
-export interface LocalWritesContext extends InTurnContext {
-  readonly blobs: () => Blobs;
-  readonly submit: <Result>(work: (turn: Turn) => Result) => Promise<Result>;
-}
-
 export class LocalWrites implements Writes {
-  readonly #context: LocalWritesContext;
+  readonly #database: Database;
 
-  constructor(context: LocalWritesContext) {
-    this.#context = context;
+  constructor(database: Database) {
+    this.#database = database;
   }
 
   edit(edits: readonly DocumentEdit[]): Promise<EditOutcome[]> {
-    return this.#inParts(edits, (turn, part) => applyEdits(turn, part, this.#context.settings()));
+    return this.#inParts(edits, (turn, part) => applyEdits(turn, part, this.#database.applySettings()));
   }
 
   insert(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
     return this.#inParts(revisions, (turn, part) => {
-      const settings = this.#context.settings();
+      const settings = this.#database.applySettings();
       const outcomes = applyTogether(turn, part, settings);
       for (const id of idsToMerge(turn, outcomes)) mergeArrived(turn, id, settings);
       return outcomes;
@@ -52,23 +48,23 @@ export class LocalWrites implements Writes {
   }
 
   purge(request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
-    return this.#context.submit((turn) => purgeInTurn(turn, request, this.#context));
+    return this.#database.submitPastGate((turn) => purgeInTurn(turn, request, this.#database.inTurn));
   }
 
   writeLocal(write: LocalWrite): Promise<string> {
-    return this.#context.submit((turn) => applyLocal(turn, this.#context, write));
+    return this.#database.submitPastGate((turn) => applyLocal(turn, this.#database.inTurn, write));
   }
 
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
-    await this.#context.submit((turn) => changeSettingsInTurn(turn, change, this.#context));
+    await this.#database.submitPastGate((turn) => changeSettingsInTurn(turn, change, this.#database.inTurn));
   }
 
   storeBlob(content: BlobContent, bytesMax: number, { room }: WriteOptions): Promise<BlobReference> {
-    return this.#context.blobs().store(content, bytesMax, room);
+    return this.#database.blobs.store(content, bytesMax, room);
   }
 
   flush(): Promise<void> {
-    return this.#context.submit(() => undefined);
+    return this.#database.submitPastGate(() => undefined);
   }
 
   /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
@@ -81,7 +77,7 @@ export class LocalWrites implements Writes {
     const outcomes = await inTurns(writes, async (rest) => {
       let taken = rest.length;
       try {
-        const stored = await this.#context.submit((turn) => {
+        const stored = await this.#database.submitPastGate((turn) => {
           const made = apply(
             turn,
             togetherWhileRoom(turn, paidByBytes(turn, rest), ({ id }) => id),

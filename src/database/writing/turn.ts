@@ -121,7 +121,7 @@ export interface TurnContext {
   /** See {@link Turn.forgetsBranches}. */
   readonly forgetsBranches?: boolean;
   /** Documents of which the disk lost the head or a leaf, by id. */
-  readonly lost?: ReadonlyMap<string, LostDocument>;
+  readonly lost?: ReadonlyMap<string, LostDocument> | undefined;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
   /** See {@link Turn.policy}. */

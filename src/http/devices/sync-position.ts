@@ -36,7 +36,7 @@ const lag = 'This node has not yet got everything that the device saw at another
 
 /** The position at which a first sync would begin now. */
 export function firstPosition(exchange: Exchange, database: Database, selector: unknown): SyncPosition {
-  const facts = [instanceStartTime(exchange, database), database.indexedNow().purged, selector];
+  const facts = [instanceStartTime(exchange, database), database.feed.indexedNow().purged, selector];
   const horizonMs = exchange.services.databases.replication(database.name).settings?.tombstoneHorizonMs;
   // The time moves in steps, so that an idle device rarely has a new position to store.
   const stepMs = Math.ceil((horizonMs ?? 0) / 4);
@@ -67,7 +67,7 @@ export async function resume(
   const others = visits.filter((visit) => visit !== own);
   // The replicas of a log share their feed, so another feed is a former one, or that of a deleted database.
   const sessions = isLogged(services.databases.replication(database.name)) ? undefined : services.sessions;
-  const inPast = (visit: Visit) => (database.hasReached(markOf(visit)) ? 'here' : 'nowhere');
+  const inPast = (visit: Visit) => (database.feed.hasReached(markOf(visit)) ? 'here' : 'nowhere');
   const locate = async (visit: Visit) => (await sessions?.locate(database, markOf(visit))) ?? inPast(visit);
   const { kind, trail } = judgeTrail(
     { visits: others, strandedMs },
@@ -76,10 +76,10 @@ export async function resume(
   );
   const isBroken =
     kind === 'compares' ||
-    (Number.parseInt(since, 10) > 0 && !database.readThrough(since)) ||
-    (own !== undefined && database.mayLack(own)) ||
+    (Number.parseInt(since, 10) > 0 && !database.feed.readThrough(since)) ||
+    (own !== undefined && database.feed.mayLack(own)) ||
     // A position from before the database became leaderless does not expire.
-    database.hasForgottenAfter(since);
+    database.feed.hasForgottenAfter(since);
   // The device compares all its documents with this replica, so its earlier visit here no longer matters.
   const kept = own === undefined || isBroken ? trail.visits : [own, ...trail.visits];
   return {
@@ -101,10 +101,10 @@ export function isAtEnd(database: Database, text: unknown, first: SyncPosition):
   const { basis, expiresMs, from, since, trail } = parsePosition(text);
   // A device that never syncs would let its position expire.
   if (basis !== first.basis || from !== undefined || expiresMs !== first.expiresMs) return false;
-  if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.mayLack(visit)))
+  if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.feed.mayLack(visit)))
     return false;
-  const place = database.readThrough(since) ?? 0;
-  return place === database.visibleMark().through && place >= Number.parseInt(since, 10);
+  const place = database.feed.readThrough(since) ?? 0;
+  return place === database.feed.visibleMark().through && place >= Number.parseInt(since, 10);
 }
 
 function parsePosition(text: unknown): SyncPosition {
@@ -133,7 +133,7 @@ function parsePosition(text: unknown): SyncPosition {
 /** The position for a device that has read documents of this replica just now. */
 export function positionText(database: Database, position: SyncPosition): string {
   const { basis, expiresMs, from = '', since, trail } = position;
-  const now = database.visit();
+  const now = database.feed.visit();
   const earlier = trail.visits.find(({ feed }) => feed === now.feed);
   // An idle device has no new position to store.
   const here = earlier?.place === now.place && earlier.chapter === now.chapter ? earlier : now;

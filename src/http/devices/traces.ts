@@ -14,7 +14,7 @@ export async function tracer(
     for (const { id } of records) purged.add(id);
     recorded += records.length;
   }
-  const others = database.purgeCount() > recorded ? 'perhaps' : undefined;
+  const others = database.counters.purgeSequence > recorded ? 'perhaps' : undefined;
   // Graves outlive a switch to another strategy.
   const buried = (id: string) =>
     writeHistory((database.preview(({ graves }) => graves?.get(graves.idDigest(id))) ?? emptyGraph).nodes);

@@ -80,13 +80,13 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   addLine(answer, { position: positionText(database, { ...reached, since }), end });
   answer.end();
   // If this node fails, the others can then tell that they have what the device has seen.
-  exchange.services.sessions?.spread(database, [database.visibleMark()]);
+  exchange.services.sessions?.spread(database, [database.feed.visibleMark()]);
 }
 
 async function sendChanges({ add, answer, database, isWanted, tenant }: Sending, start: SyncPosition) {
   let { since } = start;
   // In a first sync the device has no document that is older than its beginning, and so need not hear that it is gone.
-  const unknownThrough = start.from === undefined ? 0 : (database.readThrough(start.from) ?? 0);
+  const unknownThrough = start.from === undefined ? 0 : (database.feed.readThrough(start.from) ?? 0);
   const generations = start.from === undefined ? recentGenerations : undefined;
   let [rows, length] = [0, 0];
   for await (const batch of database.changes({ since, style: 'main_only', tenant })) {

@@ -68,7 +68,7 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
   const figures = await indexes.describe(database, definitions);
   // An index that no request has used yet lacks all changes.
   const place = Math.min(database.place, ...figures.map((one) => one?.place ?? 0));
-  const pending = await database.changesAfter(place);
+  const pending = await database.feed.changesAfter(place);
   const bytes = figures.reduce((sum, one) => sum + (one?.fileBytes ?? 0), 0);
   const failures = [...views.keys()].flatMap((view, at) => {
     const { failures: count = 0, lastFailure: last } = figures[at] ?? {};
@@ -81,7 +81,7 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
       waiting_commit: false,
       waiting_clients: running.reduce((sum, { waiting }) => sum + waiting, 0),
       updater_running: running.length > 0,
-      update_seq: database.sequenceAt(place),
+      update_seq: database.feed.sequenceAt(place),
       purge_seq: (await database.info()).purgeSequence,
       sizes: { file: bytes, active: bytes, external: bytes },
       signature: createHash('md5')

@@ -11,7 +11,7 @@ export function roomOf(exchange: Exchange, database: Database): Room | undefined
   const { principal, terms, writeOptions } = exchange;
   if (principal.isAdmin || writeOptions.room !== undefined) return writeOptions.room;
   if (hasSmallRecords(exchange, database) && database.name === '_users') throw recordTooLarge();
-  const room = database.room();
+  const room = database.admission.room();
   if (room === undefined) return undefined;
   exchange.whenOver(() => room.release());
   exchange.terms = { ...terms, writeOptions: { ...writeOptions, room } };

@@ -225,7 +225,8 @@ function settleRead(
     documents: answer.reader,
     shown: (database) => {
       // The document may have changed here while the others were asked.
-      if (answer.isAgreed && !database.mayHaveChangedSince(id, placeBefore)) return [heldBy(answer.from)];
+      if (answer.isAgreed && !database.feed.mayHaveChangedSince(id, placeBefore))
+        return [heldBy(answer.from)];
       return marksOfJoin(database, answer, exchange.services.node.name);
     },
   }));
@@ -234,7 +235,7 @@ function settleRead(
 /** Each replica that has answered may be the only one with a part of the document. */
 function marksOfJoin(database: Database, { from, reader }: QuorumReadAnswer, self: string): readonly Mark[] {
   const others = reader === undefined ? [] : from.filter((node) => node !== self);
-  return [database.visibleMark(), ...others.map((node) => heldBy([node]))];
+  return [database.feed.visibleMark(), ...others.map((node) => heldBy([node]))];
 }
 
 function heldBy(nodes: readonly string[]): Mark {

@@ -51,7 +51,7 @@ export function inSession(exchange: Exchange, step: SessionStep): Settled | Prom
     // A position counts the writes of the database, so strangers get none.
     if (!hasDatabaseLevel(exchange, database, 'document')) return terms;
     const position = () => {
-      const given = marksOfAnswer(terms.shown?.(database) ?? [database.visibleMark()], progress);
+      const given = marksOfAnswer(terms.shown?.(database) ?? [database.feed.visibleMark()], progress);
       if (marks.length > 0) sessions.spread(database, given);
       return formatMarks(given, { database: identity, node: node.name, stamp: sessions.stamp });
     };

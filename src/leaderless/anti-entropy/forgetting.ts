@@ -117,5 +117,5 @@ export class Forgetting {
 function placeIn(body: Uint8Array, database: Database): number | undefined {
   const { last_seq, source_last_seq } = JSON.parse(Buffer.from(body).toString()) as Record<string, unknown>;
   const said = source_last_seq ?? last_seq;
-  return typeof said === 'string' ? database.readThrough(said) : undefined;
+  return typeof said === 'string' ? database.feed.readThrough(said) : undefined;
 }

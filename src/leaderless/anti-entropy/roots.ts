@@ -98,7 +98,7 @@ async function confirm(database: Database | undefined, { root, sequence }: ToldR
   if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root)
     return false;
   try {
-    await database.hasCaughtUpWith(sequence);
+    await database.feed.hasCaughtUpWith(sequence);
     return true;
   } catch (error) {
     // The database is being deleted or replaced. The round that follows reports what has become of it.

@@ -7,7 +7,7 @@ import {
   leaderAmong,
   startClusterNode,
 } from '../../../test/support/single-leader-nodes.ts';
-import { openDatabase } from '../../database/database.ts';
+import { openDatabase } from '../../database/open-database.ts';
 import { RecordHolds } from '../../database/storage/record-holds.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';

@@ -28,7 +28,7 @@ export function readCheckpoint(replica: Database, id: string): StreamCheckpoint 
 }
 
 /** After a switch all replicas begin with the feed of its base, which they need not compare. */
-function sinceSwitch({ baseFeed }: Database): StreamCheckpoint {
+function sinceSwitch({ feed: { baseFeed } }: Database): StreamCheckpoint {
   if (baseFeed?.end === undefined) return none;
   const { chapters, end: place, incarnation } = baseFeed;
   const end = formatPosition({ incarnation, place, chapter: chapterAt(chapters, place) });

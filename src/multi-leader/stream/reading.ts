@@ -45,7 +45,7 @@ export function endOf(database: Database): Position {
 
 /** Whether the feed still has everything that it had when it ended there. */
 export async function confirms(database: Database, end: Position): Promise<boolean> {
-  const hasEnd = () => database.readThrough(formatPosition(end)) === end.place;
+  const hasEnd = () => database.feed.readThrough(formatPosition(end)) === end.place;
   // Another node of the region may have shown changes that this one has not applied yet.
   if (end.incarnation === database.incarnation && !hasEnd()) await database.ensureFullCommit();
   return hasEnd();
@@ -64,7 +64,7 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
   feed: for await (const { lastSequence, rows } of database.changes({ since, style: 'all_docs', ...only })) {
     for (const row of rows) {
       if (writer.bytes >= bytesMax) {
-        pending = await database.changesAfter(positionOf(sequence).place);
+        pending = await database.feed.changesAfter(positionOf(sequence).place);
         break feed;
       }
       const carried = unlessLost(() => carriedOf(database, row, wish));
@@ -93,7 +93,7 @@ export async function readBatch(database: Database, wish: BatchWish): Promise<Re
 }
 
 function functionsOf(database: Database): NamedLeaf[] {
-  return database.validatingDesigns.flatMap((id) => {
+  return database.admission.validation.designIds.flatMap((id) => {
     const read = unlessLost(() => database.read(id));
     return read?.kind === 'found' ? [[id, read.document.revision] as const] : [];
   });

@@ -165,7 +165,7 @@ test('histories, conflicts, merges, deletions, stamps and large documents arrive
   for (const id of ['한글', 'gone', 'large', 'larger', 'empty', 'conflict', 'merged'])
     expect(shown(to, id)).toEqual(shown(from, id));
   expect(to.openConflicts()).toBe(1);
-  expect(from.readThrough(to.currentSequence())).toBe(from.place);
+  expect(from.feed.readThrough(to.currentSequence())).toBe(from.place);
 });
 
 test.each([
@@ -245,7 +245,7 @@ test('documents that the disk of the source damaged are passed over, and the che
   }
   expect(refused.toSorted()).toEqual(['damaged', 'photo']);
   expect(bodyValue(to, 'sound')).toEqual({});
-  expect(from.readThrough(to.currentSequence())).toBeUndefined();
+  expect(from.feed.readThrough(to.currentSequence())).toBeUndefined();
 });
 
 test('a database whose feed cannot be read shows the error, and stops no other one', async () => {

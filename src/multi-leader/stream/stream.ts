@@ -116,7 +116,7 @@ export class Stream {
       }
       case 'reached':
         this.#replica(effect.database)
-          .hasCaughtUpWith(effect.sequence, effect.entry)
+          .feed.hasCaughtUpWith(effect.sequence, effect.entry)
           .catch((error: unknown) => {
             // Without this note a roaming client only sees some changes again.
             if (!(error instanceof TercetError)) onDefect(error);
