@@ -6,9 +6,8 @@ import { nodeOf } from '../../document/graph/revision-graph.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import { sidesOf } from '../../document/synced-document.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { DocumentContext } from '../reading/reads.ts';
-import { headOf } from '../reading/reads.ts';
-import { type BodyRecord, decodeBody, type Head } from '../storage/records.ts';
+import { type DocumentContext, headOf, recordIn } from '../reading/reads.ts';
+import type { BodyRecord } from '../storage/records.ts';
 import { runJob } from './merge-queue.ts';
 import { type ComparedSides, type Differences, firstDifferences } from './shown-differences.ts';
 
@@ -58,7 +57,7 @@ export async function showConflict(
   id: string,
   tenant: Tenant,
 ): Promise<ShownConflict | undefined> {
-  let conflict: Found['conflict'] | undefined;
+  let conflict: ConflictOutline | undefined;
   const read = () => {
     const found = findSides(context, id);
     conflict = found?.conflict;
@@ -103,17 +102,6 @@ function findSides(context: DocumentContext, id: string): Found | undefined {
     mergedFrom: parents.length > 1 ? parents : [],
   };
   return { conflict, compared: { ancestor: base && contentOf(base), sides: compared } };
-}
-
-export function recordIn(
-  { keys, store }: DocumentContext,
-  head: Head,
-  revision: Revision,
-): BodyRecord | undefined {
-  if (revision === head.winner) return head;
-  if (nodeOf(head.graph, revision)?.stored !== true) return undefined;
-  const record = store.get(keys.body(head.id, revision));
-  return record && decodeBody(record);
 }
 
 /** A head also has its graph, which a thread does not need. */

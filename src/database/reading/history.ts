@@ -3,9 +3,8 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { isLeaf, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import type { Stamp } from '../../document/stamp.ts';
-import { recordIn } from '../conflicts/explained-conflict.ts';
 import type { DocumentContext } from './reads.ts';
-import { headOf } from './reads.ts';
+import { headOf, recordIn } from './reads.ts';
 
 /** A stamp is stored with its body. Earlier revisions go without theirs, so that one request cannot hold up the node. */
 const readBytesMax = 16_000_000;

@@ -267,15 +267,18 @@ function latestOf(head: Head, revision: Revision): Revision | undefined {
   return latestLeavesOf(head.graph, revision)[0]?.revision;
 }
 
-function bodyOf(context: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
+/** The content of a revision; undefined when it is not stored. */
+export function recordIn(context: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
   if (revision === head.winner) return head;
-  const node = nodeOf(head.graph, revision);
-  // A derived tombstone leaves the tree when its branch goes on, but a replicator may have listed it before.
-  if (node === undefined)
-    return isDerivedTombstone(head.graph, revision, context.digest) ? DERIVED : undefined;
-  if (!node.stored) return undefined;
+  if (nodeOf(head.graph, revision)?.stored !== true) return undefined;
   const record = context.store.get(context.keys.body(head.id, revision));
-  return record === undefined ? undefined : decodeBody(record);
+  return record && decodeBody(record);
+}
+
+function bodyOf(context: DocumentContext, head: Head, revision: Revision): BodyRecord | undefined {
+  if (revision === head.winner || nodeOf(head.graph, revision)) return recordIn(context, head, revision);
+  // A derived tombstone leaves the tree when its branch goes on, but a replicator may have listed it before.
+  return isDerivedTombstone(head.graph, revision, context.digest) ? DERIVED : undefined;
 }
 
 function describe(

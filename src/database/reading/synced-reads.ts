@@ -3,9 +3,8 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { authorOf } from '../../document/stamp.ts';
 import { goneDocument, type SyncedDocument, syncedDocument } from '../../document/synced-document.ts';
-import { recordIn } from '../conflicts/explained-conflict.ts';
 import type { DocumentContext } from './reads.ts';
-import { headOf, horizonIn, marksOf } from './reads.ts';
+import { headOf, horizonIn, marksOf, recordIn } from './reads.ts';
 
 const decoder = new TextDecoder();
 
