@@ -46,19 +46,21 @@ const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
 export class ConflictRules {
   readonly #context: DatabaseContext;
   readonly #database: Database;
-  readonly #strategy: StrategyName;
+  readonly #isSingleLeader: boolean;
+  readonly #policies: readonly ConflictPolicy[];
 
   constructor(context: DatabaseContext, database: Database) {
     this.#context = context;
     this.#database = database;
-    const isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
-    this.#strategy = context.leaderless ? 'leaderless' : isSingleLeader ? 'single-leader' : 'multi-leader';
+    this.#isSingleLeader = context.isLogged === true && context.isOfRegion !== true;
+    const ofLeaders = this.#isSingleLeader ? policies['single-leader'] : policies['multi-leader'];
+    this.#policies = context.leaderless ? policies.leaderless : ofLeaders;
   }
 
   /** The policy that the settings name, also while it is not in force. */
   get chosen(): ConflictPolicy | undefined {
     const named = this.#context.leaderless?.resolver() ?? this.#database.resolver();
-    return policies[this.#strategy].find(({ rule }) => rule === named);
+    return this.#policies.find(({ rule }) => rule === named);
   }
 
   /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-marks.ts. */
@@ -69,7 +71,7 @@ export class ConflictRules {
 
   /** Stamps make the entries of a single-leader database's log longer, and only its rule needs them. */
   get needsStamps(): boolean {
-    return this.#strategy !== 'single-leader' || this.chosen !== undefined;
+    return !this.#isSingleLeader || this.chosen !== undefined;
   }
 
   /**
