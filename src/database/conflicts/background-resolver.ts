@@ -126,9 +126,10 @@ export class BackgroundResolver extends BackgroundTask {
   }
 
   async #run(): Promise<NextRun | undefined> {
-    if (this.#pass?.policy.joinsAllSides) await this.pause(arrivalMs);
     const pass = this.#pass;
-    if (pass === undefined || !this.#mayGoOn(pass)) return undefined;
+    if (pass === undefined || !(this.#deferred.size > 0 || this.#mustReadLists(pass))) return undefined;
+    if (pass.policy.joinsAllSides) await this.pause(arrivalMs);
+    if (!this.#mayGoOn(pass)) return undefined;
     for (const id of [...this.#deferred]) if (!(await this.#visit(id, pass))) return undefined;
     if (this.#mustReadLists(pass)) await this.#visitListed(pass);
     const restMs = this.#restedAtMs - this.#context.clock.monotonic() - owedMsMax;
