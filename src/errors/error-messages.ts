@@ -21,11 +21,6 @@ export function diskCodeInWords(trouble: string): DiskCode | undefined {
   return /^read-only: (\w+)/.exec(trouble)?.[1] as DiskCode | undefined;
 }
 
-/** Whether the `hindrance` of a node in a switch is a failure, and not work that goes on. The message has no code for that. */
-export function isStuckInWords(hindrance: string): boolean {
-  return hindrance.startsWith('cannot ');
-}
-
 /** LevelDB passes on the operating system's messages, never its error numbers. */
 export function systemCodeInWords(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES' | undefined {
   if (/no space left|quota exceeded|file too large|not enough space/i.test(message)) return 'ENOSPC';

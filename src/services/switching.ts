@@ -56,7 +56,7 @@ export interface Gathering {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
   follow(sources: readonly FeedSource[]): void;
   /** How far the base is behind the feeds that were named last, and why it does not get on. */
-  standing(): { readonly changesToGather: number; readonly hindrance: string | undefined };
+  standing(): { changesToGather: number; hindrance: string | undefined; isStuck: boolean };
   /** Gathers up to these ends, and no other feed any more. False: a node has failed, or its feed does not have that end. */
   through(ends: readonly (FeedSource & Position)[]): Promise<boolean>;
   /** Work that has begun ends at its next step. */

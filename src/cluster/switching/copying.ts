@@ -43,7 +43,8 @@ export interface Roles {
   readonly sources: readonly FeedSource[];
 }
 
-interface CopyingStanding extends Pick<Standing, 'bytesCopied' | 'changesToGather' | 'hindrance'> {
+interface CopyingStanding
+  extends Pick<Standing, 'bytesCopied' | 'changesToGather' | 'hindrance' | 'isStuck'> {
   /** Present once a copy has begun. Its place is 0 until it is whole. `counters` is that of `countersText`. */
   readonly copy?: { readonly place: number; readonly counters: string } | undefined;
 }
@@ -119,6 +120,7 @@ export class NodeSwitchCopying {
     if ((databases.get(name).leaderless?.counts().quarantined ?? 0) === 0) return standing;
     return {
       ...standing,
+      isStuck: false,
       hindrance: `has revisions in quarantine: accept or discard them, see /${name}/_quarantine`,
     };
   }
@@ -266,7 +268,8 @@ export class NodeSwitchCopying {
 }
 
 function ofBase({ gathering, isCompacting }: BaseWork): CopyingStanding {
-  return { ...gathering.standing(), ...(isCompacting && { hindrance: 'waits for the end of a compaction' }) };
+  const compacting = { hindrance: 'waits for the end of a compaction', isStuck: false };
+  return { ...gathering.standing(), ...(isCompacting && compacting) };
 }
 
 function ofCopy(work: CopyWork): CopyingStanding {
@@ -277,6 +280,7 @@ function ofCopy(work: CopyWork): CopyingStanding {
       counters: counters === undefined ? '' : countersText(counters),
     },
     bytesCopied: bytes,
+    isStuck: work.copy.isFailing,
     hindrance: hindrance ?? (isIndexed(work) ? undefined : 'builds the indexes of its copy'),
   };
 }

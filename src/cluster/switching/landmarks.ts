@@ -9,6 +9,7 @@ import { runInSlices } from '../../runtime/time-slices.ts';
 
 const rowsMax = 1_000;
 const comparing = "compares its feed with the base's";
+const unreadable = "cannot read the base's feed";
 
 export interface FeedPage {
   readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
@@ -36,6 +37,10 @@ export class Landmarks {
   #since = '0';
   #isReading = false;
 
+  get isStuck(): boolean {
+    return this.hindrance === unreadable;
+  }
+
   get all(): readonly Landmark[] {
     return this.#all;
   }
@@ -52,7 +57,7 @@ export class Landmarks {
         this.hindrance &&= isNear ? undefined : comparing;
         if (isNear) return;
       }
-      this.hindrance &&= "cannot read the base's feed";
+      this.hindrance &&= unreadable;
     } finally {
       this.#isReading = false;
     }

@@ -163,14 +163,14 @@ export class Participant {
     const { copying, databases, region, store } = this.#context;
     const { feed, incarnation, name, place } = database;
     const counters = countersText(countersOf(store, new DatabaseKeys(databases.numberOf(name))));
-    const { copy, hindrance, ...figures } = copying.standing(name);
+    const { copy, ...figures } = copying.standing(name);
     return {
       ...figures,
       documents: database.documentCount(),
       own: { incarnation, place, chapter: chapterAt(feed.chapters, place), counters },
       copy: copy && switching && { ...copy, incarnation: switching.base },
       isFollower: this.#logOf(name) === region.log && !region.log.isLeading,
-      hindrance: this.#hindrance(name, switching) ?? hindrance,
+      ...this.#hindrance(name, switching),
       feed:
         op === 'end' || op === 'gather'
           ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.all ?? [] }
@@ -178,15 +178,17 @@ export class Participant {
     };
   }
 
-  #hindrance(name: string, switching: Switching | undefined): string | undefined {
+  #hindrance(name: string, switching: Switching | undefined): Pick<ToldStanding, 'hindrance' | 'isStuck'> {
     const { leaderless, store, wholeness } = this.#context;
+    const waits = (hindrance: string, isStuck = false) => ({ hindrance, isStuck });
     const place = leaderless.place(name);
-    if (store.health().kind !== 'writable') return 'has a disk that takes no writes';
+    if (store.health().kind !== 'writable') return waits('has a disk that takes no writes');
     if (wholeness.holdsUp(name, 'read') || (place?.isOwner === true && !place.isWhole))
-      return 'is bootstrapping';
-    if (switching === undefined) return undefined;
-    const begun = this.#begun.get(name);
-    return begun === undefined ? 'has not begun yet' : begun.landmarks?.hindrance;
+      return waits('is bootstrapping');
+    if (switching === undefined) return {};
+    if (!this.#begun.has(name)) return waits('has not begun yet');
+    const { hindrance, isStuck } = this.#begun.get(name)!.landmarks ?? {};
+    return hindrance === undefined ? {} : waits(hindrance, isStuck);
   }
 }
 

@@ -44,6 +44,7 @@ export const switchQuestionMessage = declareRequest('switchQuestion', {
     bytesCopied: json.number.optional(),
     changesToGather: json.number.optional(),
     hindrance: json.string.optional(),
+    isStuck: json.boolean.optional(),
     documents: json.number,
     feed: json
       .objectOf<NonNullable<ToldStanding['feed']>>({

@@ -83,7 +83,11 @@ describe('the base of a switch', () => {
             }
             while (!(await gathering.through(ends()))) expect(reader.defects).toEqual([]);
             for (const other of others) expect(await lackedBy(base, other)).toEqual([]);
-            expect(gathering.standing()).toEqual({ changesToGather: 0, hindrance: undefined });
+            expect(gathering.standing()).toEqual({
+              changesToGather: 0,
+              hindrance: undefined,
+              isStuck: false,
+            });
             // Nothing is left that could change the base after it has told its place.
             const { place } = base;
             while (!(await gathering.through(ends())));

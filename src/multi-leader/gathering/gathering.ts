@@ -60,9 +60,11 @@ export class BaseGathering implements Gathering {
 
   standing(): ReturnType<Gathering['standing']> {
     const feeds = this.#namedLast.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
+    const stuck = feeds.find(({ failure }) => failure !== undefined);
     return {
       changesToGather: feeds.reduce((sum, { pending }) => sum + pending, 0),
-      hindrance: feeds.map((feed) => feed.hindrance()).find((text) => text !== undefined),
+      hindrance: (stuck ?? feeds.find((feed) => feed.hindrance() !== undefined))?.hindrance(),
+      isStuck: stuck !== undefined,
     };
   }
 
@@ -127,9 +129,12 @@ class GatheredFeed {
     this.#revisions = new Follower({ clock, step: () => this.#step(), reasonOf });
   }
 
+  get failure(): string | undefined {
+    return this.#revisions.failure ?? this.#locals.failure;
+  }
+
   hindrance(): string | undefined {
-    const failed = this.#revisions.failure ?? this.#locals.failure;
-    if (failed !== undefined) return `cannot gather from ${this.node} (${failed})`;
+    if (this.failure !== undefined) return `cannot gather from ${this.node} (${this.failure})`;
     return this.reach === undefined || !this.#hasAllLocals ? `begins to gather from ${this.node}` : undefined;
   }
 

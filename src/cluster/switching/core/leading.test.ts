@@ -50,14 +50,17 @@ describe('the leader of a switch', () => {
 
   it('rolls the switch back when a node has failed to copy for five minutes', () => {
     const hindrance = 'cannot copy from n1 (n1: link_down)';
-    expect(lead((node) => (node === 'n2' ? { hindrance } : undefined))).toMatchObject({
+    expect(lead((node) => (node === 'n2' ? { hindrance, isStuck: true } : undefined))).toMatchObject({
       last: { kind: 'cancel', reason: `n2 ${hindrance}.` },
       minutes: 5,
     });
   });
 
   it('blames a silent node, and not the base that cannot gather from it', () => {
-    const differences = { n1: { hindrance: 'cannot gather from n2 (n2: link_down)' }, n2: 'silent' } as const;
+    const differences = {
+      n1: { hindrance: 'cannot gather from n2 (n2: link_down)', isStuck: true },
+      n2: 'silent',
+    } as const;
     expect(lead((node) => differences[node as 'n1' | 'n2'])).toMatchObject({
       last: { kind: 'cancel', reason: expect.stringMatching(/^n2 does not answer/) },
       minutes: 5,
@@ -65,14 +68,12 @@ describe('the leader of a switch', () => {
   });
 
   it('waits for a long copy, also if that fails again and again for less than five minutes', () => {
-    const hindranceAt = (now: number) =>
+    const standingAt = (now: number) =>
       now % (4 * minuteMs) < 3 * minuteMs
-        ? 'cannot copy from n1 (n1: link_down)'
-        : 'copies the database from n1, 7 MB so far';
+        ? { hindrance: 'cannot copy from n1 (n1: link_down)', isStuck: true }
+        : { hindrance: 'copies the database from n1, 7 MB so far' };
     expect(
-      lead((node, now) =>
-        node === 'n2' && now < 12 * minuteMs ? { hindrance: hindranceAt(now) } : undefined,
-      ),
+      lead((node, now) => (node === 'n2' && now < 12 * minuteMs ? standingAt(now) : undefined)),
     ).toMatchObject({ last: { kind: 'succeed' }, minutes: 12 });
   });
 });

@@ -19,7 +19,6 @@
  * The core is a generator: it yields one effect at a time, and the driver resumes it with the result.
  */
 
-import { isStuckInWords } from '../../../errors/error-messages.ts';
 import type { Position } from '../../../replication/position.ts';
 import {
   isHolder,
@@ -117,8 +116,7 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
     if (heardAt === undefined) return;
     // A silent node comes first, because it makes other nodes fail.
     const stuck =
-      nodes.find((node) => !standings.has(node)) ??
-      nodes.find((node) => isStuckInWords(standings.get(node)!.hindrance ?? ''));
+      nodes.find((node) => !standings.has(node)) ?? nodes.find((node) => standings.get(node)!.isStuck);
     stuckSince = stuck === undefined ? undefined : (stuckSince ?? now);
     const overdue = heardAt - (stuckSince ?? heardAt) >= stuckMsMax ? stuck : undefined;
     // The quickest round shows the length of the lines. A slower one shows load, which must not lengthen the pause.

@@ -53,11 +53,10 @@ export interface Standing {
   readonly bytesCopied?: number | undefined;
   /** At the base: the changes of other feeds that it has yet to gather. */
   readonly changesToGather?: number | undefined;
-  /**
-   * Why the switch has to wait for this node. Continues a sentence that begins with its name. The first word is "cannot" while
-   * the node fails to get data from another one; the leader does not wait long for that.
-   */
+  /** Why the switch has to wait for this node. Continues a sentence that begins with its name. */
   readonly hindrance?: string | undefined;
+  /** The node fails to get data from another one. The leader does not wait long for that. */
+  readonly isStuck?: boolean | undefined;
 }
 
 /** By the name of the node. A node that did not answer is missing. */
