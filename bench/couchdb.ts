@@ -25,10 +25,7 @@ export async function couchdbEnvironment(directory: string, port: number, cluste
   await mkdir(data, { recursive: true });
   const [settings, flags] = [join(directory, 'bench.ini'), join(directory, 'vm.args')];
   await writeFile(settings, settingsText(port, data, clusterFlags === ''));
-  await writeFile(
-    flags,
-    `${clusterFlags}+Bd -noinput\n-kernel error_logger silent\n-sasl sasl_error_logger false\n`,
-  );
+  await writeFile(flags, `${clusterFlags}+Bd -noinput\n-kernel error_logger silent\n-sasl sasl_error_logger false\n`);
   return {
     COUCHDB_ARGS_FILE: flags,
     COUCHDB_INI_FILES: `${join(installedCouchdb().home, 'etc/default.ini')} ${settings}`,

@@ -24,8 +24,7 @@ export async function requestJson(address: string, method = 'GET', body?: unknow
     signal: AbortSignal.timeout(600_000),
   });
   const text = await response.text();
-  if (!response.ok)
-    throw new Error(`${method} ${url.href} was answered ${response.status}: ${text.slice(0, 500)}`);
+  if (!response.ok) throw new Error(`${method} ${url.href} was answered ${response.status}: ${text.slice(0, 500)}`);
   return JSON.parse(text) as unknown;
 }
 
@@ -64,7 +63,6 @@ export async function loadDocuments(
     firstIndex: 0,
   });
   const found = await countDocuments(`${node.url}/${database}`);
-  if (found !== requests * documentsPerRequest)
-    throw new Error(`${found} of ${documents} documents were loaded`);
+  if (found !== requests * documentsPerRequest) throw new Error(`${found} of ${documents} documents were loaded`);
   return result;
 }

@@ -61,8 +61,7 @@ const renderer = named('FireAnimationFrame')[0]!.pid;
 const frames = named('DrawFrame')
   .filter(({ pid }) => pid === renderer)
   .map(({ ts }) => ts);
-const perFrame = (events: TraceEvent[]) =>
-  events.reduce((sum, { tdur = 0 }) => sum + tdur, 0) / 1e3 / frames.length;
+const perFrame = (events: TraceEvent[]) => events.reduce((sum, { tdur = 0 }) => sum + tdur, 0) / 1e3 / frames.length;
 
 const sent = (await loadScenario(link.scenario)).stories[link.story]!.play(link).events.filter(
   (event) => event.kind === 'sent',
@@ -71,9 +70,7 @@ const flying = Array.from({ length: 100 }, (_, step) => link.at! + ((endsAt - li
   (now) => sent.filter(({ at, arrivesAt }) => at <= now && now < arrivesAt).length,
 );
 const rate = ((frames.length - 1) * 1e6) / (Math.max(...frames) - Math.min(...frames));
-console.log(
-  `${Math.min(...flying)} to ${Math.max(...flying)} messages in flight, load ${loadavg()[0]!.toFixed(1)}`,
-);
+console.log(`${Math.min(...flying)} to ${Math.max(...flying)} messages in flight, load ${loadavg()[0]!.toFixed(1)}`);
 console.log(`${rate.toFixed(1)} frames a second. Processor time for one frame:`);
 for (const thread of named('thread_name')) {
   const ms = perFrame(named('RunTask').filter(({ tid }) => tid === thread.tid));

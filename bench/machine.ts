@@ -69,8 +69,7 @@ function fileSystemOf(directory: string): string {
 
 export function describeCommit(root: string): Commit {
   try {
-    const git = (...parameters: string[]) =>
-      execFileSync('git', parameters, { cwd: root, encoding: 'utf8' }).trim();
+    const git = (...parameters: string[]) => execFileSync('git', parameters, { cwd: root, encoding: 'utf8' }).trim();
     return { id: git('rev-parse', '--short', 'HEAD'), modified: git('status', '--porcelain', 'src') !== '' };
   } catch {
     return { id: 'unknown', modified: false };

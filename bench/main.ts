@@ -128,10 +128,8 @@ async function main(): Promise<number> {
   try {
     const report = await measure(settings, directory);
     console.log(formatReport(report));
-    if (settings.profileDirectory !== undefined)
-      console.log(await describeProfiles(settings.profileDirectory));
-    if (settings.writeResults)
-      console.log(`Written to ${await writeReport(join(root, 'bench/results'), report)}`);
+    if (settings.profileDirectory !== undefined) console.log(await describeProfiles(settings.profileDirectory));
+    if (settings.writeResults) console.log(`Written to ${await writeReport(join(root, 'bench/results'), report)}`);
     return report.problems.length > 0 || report.rows.some((row) => row.verdict === 'missed') ? 1 : 0;
   } finally {
     killAll();

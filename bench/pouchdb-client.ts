@@ -42,10 +42,7 @@ async function sync({ url, direction, documents }: SyncJob): Promise<SyncResult>
   PouchDB.plugin(memoryAdapter);
   const local = new PouchDB('bench', { adapter: 'memory' });
   if (direction === 'push') {
-    const made = Array.from(
-      { length: documents },
-      (_, i) => JSON.parse(documentText(documentId('p', i), i)) as object,
-    );
+    const made = Array.from({ length: documents }, (_, i) => JSON.parse(documentText(documentId('p', i), i)) as object);
     await local.bulkDocs(made);
   }
   const startedAt = performance.now();

@@ -51,9 +51,7 @@ export async function stopProcess(child: ChildProcess): Promise<void> {
 /** Starts one of this folder's clients in a process of its own. */
 function startClient(file: string): ChildProcess {
   const path = fileURLToPath(new URL(file, import.meta.url));
-  return remember(
-    fork(path, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }),
-  );
+  return remember(fork(path, { execArgv: ['--import', 'tsx'], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }));
 }
 
 function askClient<Result>(child: ChildProcess, job: object): Promise<Result> {
@@ -111,11 +109,7 @@ export function freePort(): Promise<number> {
 }
 
 /** Asks again and again until the URL answers with a success; gives the milliseconds that took. */
-export async function waitUntilAnswers(
-  url: string,
-  child: ChildProcess,
-  secondsMax: number,
-): Promise<number> {
+export async function waitUntilAnswers(url: string, child: ChildProcess, secondsMax: number): Promise<number> {
   const startedAt = performance.now();
   for (;;) {
     const answer = await fetch(url).catch(() => undefined);
@@ -124,8 +118,7 @@ export async function waitUntilAnswers(
       await answer.arrayBuffer();
       if (answer.ok) return elapsedMs;
     }
-    if (child.exitCode !== null || child.signalCode !== null)
-      throw new Error('the process ended before it answered');
+    if (child.exitCode !== null || child.signalCode !== null) throw new Error('the process ended before it answered');
     if (elapsedMs > secondsMax * 1000) throw new Error(`${url} gave no answer within ${secondsMax} s`);
     await pause(5);
   }

@@ -26,10 +26,7 @@ const measurements: Readonly<Record<QueryMeasurement, RowDefinition>> = {
 function rowOf(measurement: QueryMeasurement, peer: QueryPeer): [QueryRowId, RowDefinition] {
   const { target, ...row } = measurements[measurement];
   const beside: Pick<RowDefinition, 'beside'> = peer === 'couchdb' ? { beside: peer satisfies Peer } : {};
-  return [
-    `query-${measurement}-${peer}`,
-    { ...row, ...beside, ...(peer === 'couchdb' && target && { target }) },
-  ];
+  return [`query-${measurement}-${peer}`, { ...row, ...beside, ...(peer === 'couchdb' && target && { target }) }];
 }
 
 export const queryRows: ReadonlyMap<QueryRowId, RowDefinition> = new Map(

@@ -57,10 +57,7 @@ const upkeepRows: readonly [UpkeepRowId, RowDefinition][] = [
     },
   ],
   ['heal-time', { title: 'the same', unit: 'milliseconds' }],
-  [
-    'hints-replay',
-    { title: '100,000 hints replayed', unit: 'seconds', target: { kind: 'at_most', value: 15 } },
-  ],
+  ['hints-replay', { title: '100,000 hints replayed', unit: 'seconds', target: { kind: 'at_most', value: 15 } }],
 ];
 
 export const quorumRows: ReadonlyMap<QuorumRowId, RowDefinition> = new Map([

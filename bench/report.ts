@@ -72,22 +72,13 @@ const headings = [
 function formatTable(rows: readonly Row[]): string {
   const lines = [headings, ...rows.map(cellsOf)];
   const widths = headings.map((_, column) => Math.max(...lines.map((cells) => cells[column]?.length ?? 0)));
-  const format = (cells: readonly string[]) =>
-    `| ${cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' | ')} |`;
+  const format = (cells: readonly string[]) => `| ${cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' | ')} |`;
   const [head = [], ...body] = lines;
   const rule = `|${widths.map((width) => '-'.repeat(width + 2)).join('|')}|`;
   return [format(head), rule, ...body.map(format)].join('\n');
 }
 
-export function formatReport({
-  machine,
-  commit,
-  settings,
-  systems,
-  rows,
-  problems,
-  seconds,
-}: Report): string {
+export function formatReport({ machine, commit, settings, systems, rows, problems, seconds }: Report): string {
   const gigabytes = (machine.memoryBytes / 2 ** 30).toFixed(0);
   const busy = machine.loadAverage > 1 ? ' — other programs were running: compare ratios, not figures' : '';
   return [

@@ -129,8 +129,7 @@ export function readSettings(parameters: readonly string[], partNames: readonly 
   const rounds = values.rounds === undefined ? size.rounds : Number(values.rounds);
   if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds wants a whole number from 1');
   const grownDocuments = Number(values.documents ?? size.grownDocuments);
-  if (!(grownDocuments > 0 && grownDocuments % 5_000 === 0))
-    throw new Error('--documents wants a multiple of 5000');
+  if (!(grownDocuments > 0 && grownDocuments % 5_000 === 0)) throw new Error('--documents wants a multiple of 5000');
   return {
     ...size,
     grownDocuments,

@@ -69,8 +69,7 @@ export async function runProgram({
 export function tercet(profileDirectory: string | undefined): System {
   const main = join(root, 'dist/src/main.js');
   if (!existsSync(main)) throw new Error(`${main} is missing; run npm run build`);
-  const profiling =
-    profileDirectory === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', resolve(profileDirectory)];
+  const profiling = profileDirectory === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', resolve(profileDirectory)];
   return {
     name: 'tercet',
     description: 'tercet serve, one node, fsync before every answer',
@@ -96,16 +95,7 @@ export function pouchdbServer(): System {
       await mkdir(data, { recursive: true });
       await writeFile(join(directory, 'config.json'), JSON.stringify({ log: { level: 'none' } }));
       return run(directory, askFor, (port) => {
-        return [
-          main,
-          '--port',
-          String(port),
-          '--dir',
-          data,
-          '--config',
-          join(directory, 'config.json'),
-          '-n',
-        ];
+        return [main, '--port', String(port), '--dir', data, '--config', join(directory, 'config.json'), '-n'];
       });
     },
   };

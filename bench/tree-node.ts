@@ -26,9 +26,7 @@ export const leaderless: CreateOptions = {
   },
 };
 
-export async function openStore(
-  directory: string,
-): Promise<{ readonly databases: Databases; close(): Promise<void> }> {
+export async function openStore(directory: string): Promise<{ readonly databases: Databases; close(): Promise<void> }> {
   const store = await openLevelStore(directory, { createdBy: 'bench' });
   const databases = await openDatabases({
     ...{ store, digest: digest128, clock: systemClock, random: systemRandom, node: 'n1' },

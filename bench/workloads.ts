@@ -41,9 +41,7 @@ function filler(index: number, length: number): string {
 }
 
 function bulkText(idOf: (index: number) => string, firstIndex: number, documents: number): string {
-  const texts = Array.from({ length: documents }, (_, i) =>
-    documentText(idOf(firstIndex + i), firstIndex + i),
-  );
+  const texts = Array.from({ length: documents }, (_, i) => documentText(idOf(firstIndex + i), firstIndex + i));
   return `{"docs":[${texts.join(',')}]}`;
 }
 

@@ -62,7 +62,6 @@ function filesIn(directory) {
 
 function digestOf(files) {
   const hash = createHash('sha256');
-  for (const file of files)
-    hash.update(file.slice(root.length)).update('\0').update(readFileSync(file)).update('\0');
+  for (const file of files) hash.update(file.slice(root.length)).update('\0').update(readFileSync(file)).update('\0');
   return hash.digest('hex');
 }

@@ -101,10 +101,7 @@ function applyEntries(
     // A state that was fetched meanwhile may include entries that were on their way here. They are not written: the state may
     // not be on the disk yet, and its index must not get there before it.
     if (entry.index <= index) continue;
-    assert(
-      mayJump || entry.index === index + 1,
-      `entry ${entry.index} is applied right after entry ${index}`,
-    );
+    assert(mayJump || entry.index === index + 1, `entry ${entry.index} is applied right after entry ${index}`);
     index = entry.index;
     if (entry.body.kind === 'epoch') epochTerm = entry.term;
     if (entry.body.kind !== 'data') continue;

@@ -70,8 +70,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'unchecked-read': {
     explanation: 'a transaction does not check one of its reads',
     canary: {
-      decideTransaction: (facts) =>
-        decideTransaction({ ...facts, reads: new Map([...facts.reads].slice(1)) }),
+      decideTransaction: (facts) => decideTransaction({ ...facts, reads: new Map([...facts.reads].slice(1)) }),
     },
     profile: 'transactions',
     seedsMax: 3,
@@ -184,8 +183,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   'second-votes-alone': {
     explanation: 'a group grows from one voter to two, although a third node is on its way',
     canary: {
-      joiningStep: (step) =>
-        typeof step === 'object' && 'partner' in step ? { ...step, partner: undefined } : step,
+      joiningStep: (step) => (typeof step === 'object' && 'partner' in step ? { ...step, partner: undefined } : step),
     },
     profile: 'grow',
     seedsMax: 20,
@@ -303,16 +301,13 @@ function commitByCountingAlone(core: RaftCore, raft: Raft): RaftCore {
 }
 
 function skipSomeEntries(core: RaftCore, raft: Raft): RaftCore {
-  const isKept = (entry: { readonly index: number }) =>
-    !raft.self.startsWith('n2#') || entry.index % 100 !== 50;
+  const isKept = (entry: { readonly index: number }) => !raft.self.startsWith('n2#') || entry.index % 100 !== 50;
   return around(core, {
     effect: (effect) =>
       effect.kind === 'apply'
         ? {
             ...effect,
-            entries: effect.entries.map((entry) =>
-              isKept(entry) ? entry : { ...entry, body: { kind: 'withheld' } },
-            ),
+            entries: effect.entries.map((entry) => (isKept(entry) ? entry : { ...entry, body: { kind: 'withheld' } })),
           }
         : effect,
   });
@@ -333,8 +328,7 @@ function acknowledgeAlone(core: RaftCore): RaftCore {
 }
 
 function hearNoLineage(core: RaftCore, raft: Raft): RaftCore {
-  const isOfAnother = (event: RaftEvent) =>
-    event.kind === 'received' && event.message.lineage !== raft.lineage;
+  const isOfAnother = (event: RaftEvent) => event.kind === 'received' && event.message.lineage !== raft.lineage;
   return around(core, { event: (event) => (isOfAnother(event) ? undefined : event) });
 }
 
@@ -342,8 +336,7 @@ function forgetPairing(core: RaftCore, raft: Raft): RaftCore {
   return around(core, {
     event: (event) => {
       const { role } = raft;
-      if (role.kind === 'leader' && role.change !== undefined)
-        role.change = { ...role.change, isPaired: false };
+      if (role.kind === 'leader' && role.change !== undefined) role.change = { ...role.change, isPaired: false };
       return event;
     },
   });
@@ -356,8 +349,7 @@ function hearNoSilence(core: RaftCore): RaftCore {
 function obeyAppointments(core: RaftCore): RaftCore {
   const longest = { index: asIndex(Number.MAX_SAFE_INTEGER), term: asTerm(Number.MAX_SAFE_INTEGER) };
   const asked = (message: RaftMessage): RaftMessage =>
-    (message.kind === 'vote_request' || message.kind === 'pre_vote_request') &&
-    message.reason === 'appointment'
+    (message.kind === 'vote_request' || message.kind === 'pre_vote_request') && message.reason === 'appointment'
       ? { ...message, last: longest }
       : message;
   return around(core, {

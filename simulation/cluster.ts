@@ -148,9 +148,7 @@ export class Cluster {
 
   /** Whether a member's disk was replaced, so that the node of its name is another member now. */
   hasStaleMember(): boolean {
-    return this.nodes.some((node) =>
-      (node.membership()?.members ?? []).some(({ id }) => this.node(id).id !== id),
-    );
+    return this.nodes.some((node) => (node.membership()?.members ?? []).some(({ id }) => this.node(id).id !== id));
   }
 
   /** Replaces a node's disk by an empty one. Data that only this disk had is lost. */
@@ -177,8 +175,7 @@ export class Cluster {
     for (const node of this.nodes.filter((one) => one.isUp())) {
       const change = moveToAnnounce(node.membership(), { id: node.id, url: this.hosts?.urlOf(node.name) });
       const isHeard = node === leader || this.network.areConnected(node.name, leader.name);
-      if (change !== undefined && isHeard)
-        leader.request((id) => ({ kind: 'change_membership', id, change }));
+      if (change !== undefined && isHeard) leader.request((id) => ({ kind: 'change_membership', id, change }));
     }
   }
 

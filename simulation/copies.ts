@@ -68,10 +68,7 @@ export class Copies {
     later(() => node.start());
   }
 
-  #mayStart(
-    { id }: SimulatedNode,
-    places: { readonly before: DirectoryPlace; readonly now: DirectoryPlace },
-  ): boolean {
+  #mayStart({ id }: SimulatedNode, places: { readonly before: DirectoryPlace; readonly now: DirectoryPlace }): boolean {
     const isRefused = isCopy({ ...places, isAtOldPath: true });
     this.#options.world.note(id, 'copy started', { host: places.now.host, isRefused });
     return !isRefused || this.#options.startsCopies;

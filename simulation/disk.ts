@@ -97,8 +97,7 @@ export class SimulatedDisk {
         else this.#untold.push(() => tell(outcome));
       },
     };
-    if (this.#isGivenUp)
-      return void this.#options.world.after(1, () => commit.settled(refused('disk_failure')));
+    if (this.#isGivenUp) return void this.#options.world.after(1, () => commit.settled(refused('disk_failure')));
     this.#waiting.push(commit);
     if (this.#onItsWay.length === 0) this.#syncNext();
   }

@@ -67,10 +67,7 @@ export class FigureEight {
       this.#options.cluster.network.partition([this.#options.cluster.nodes.map((node) => node.name)]);
       this.#scene = 'first_leader';
       // The play starts again with the next election.
-      this.#cutOff(
-        this.#options.cluster.leader() ?? this.#options.random.pick(this.#options.cluster.nodes),
-        0,
-      );
+      this.#cutOff(this.#options.cluster.leader() ?? this.#options.random.pick(this.#options.cluster.nodes), 0);
     });
   }
 

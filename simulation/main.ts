@@ -33,9 +33,7 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stderr.write(`seed ${report.seed} passed · ${renderTotals(totals)}\n`);
   };
   const isAlone = options.jobs === 1 || options.seeds === 1;
-  const failed = isAlone
-    ? runHere(options, firstSeed, onReport)
-    : await runInJobs(options, firstSeed, onReport);
+  const failed = isAlone ? runHere(options, firstSeed, onReport) : await runInJobs(options, firstSeed, onReport);
   if (failed?.failure !== undefined) {
     process.stdout.write(`${failed.failure.text}\n\n${renderTotals(totals)}\n`);
     return failed.failure.exitCode;

@@ -67,10 +67,8 @@ export class Nemesis {
       this.#cluster.watch((moment, node) => this.#strikeNewLeader(moment, node));
     }
     if (this.#faults.includes('figure_8')) this.#stageFigureEight();
-    if (this.#faults.includes('wipe_again'))
-      this.#operator.watch((node, change) => this.#wipeAgain(node, change));
-    if (this.#faults.includes('at_vote'))
-      this.#operator.watch((node, change) => this.#strikeAtVote(node, change));
+    if (this.#faults.includes('wipe_again')) this.#operator.watch((node, change) => this.#wipeAgain(node, change));
+    if (this.#faults.includes('at_vote')) this.#operator.watch((node, change) => this.#strikeAtVote(node, change));
     this.#next();
   }
 
@@ -266,8 +264,7 @@ export class Nemesis {
   #wipe(node: SimulatedNode): void {
     const { nodes } = this.#cluster;
     const rest = nodes.filter((other) => other !== node).map(({ id }) => id);
-    const isLast =
-      !this.#operator.isIdle() || this.#cluster.hasStaleMember() || !this.#cluster.isMajority(rest);
+    const isLast = !this.#operator.isIdle() || this.#cluster.hasStaleMember() || !this.#cluster.isMajority(rest);
     if (isLast) return;
     this.#unlucky = node;
     this.#empty(node);
@@ -319,10 +316,7 @@ export class Nemesis {
   #force(): void {
     const voters = this.#cluster.membership().filter(({ kind }) => kind === 'voter');
     const up = voters.map(({ id }) => this.#cluster.node(id)).filter((node) => node.isUp());
-    const members = this.#random.sample(
-      up,
-      this.#random.between(1, Math.max(1, Math.ceil(voters.length / 2) - 1)),
-    );
+    const members = this.#random.sample(up, this.#random.between(1, Math.max(1, Math.ceil(voters.length / 2) - 1)));
     const isReady = this.#operator.isIdle() && !this.#cluster.hasStaleMember() && voters.length > 1;
     if (this.#hasForced || !isReady || members.length === 0) return;
     this.#hasForced = true;

@@ -113,8 +113,7 @@ export class Operator {
   /** Appoints the voter with the longest log, which can be elected. A node that is no voter would refuse. */
   #appoint(): void {
     const lineage = this.#options.cluster.lineage();
-    const isEligible = (node: SimulatedNode) =>
-      node.isUp() && node.isVoter() && node.membership()?.lineage === lineage;
+    const isEligible = (node: SimulatedNode) => node.isUp() && node.isVoter() && node.membership()?.lineage === lineage;
     const [best] = this.#reachable.filter(isEligible).sort((left, right) => byLog(right, left));
     best?.request((id) => ({ kind: 'promote', id }));
   }

@@ -3,9 +3,7 @@ import { SeededRandom } from './random.ts';
 
 it('rolls these very numbers from seed 1, on any machine', () => {
   const random = new SeededRandom(1);
-  expect(Array.from({ length: 4 }, () => random.word())).toEqual([
-    441792574, 614447336, 1644328534, 3387734806,
-  ]);
+  expect(Array.from({ length: 4 }, () => random.word())).toEqual([441792574, 614447336, 1644328534, 3387734806]);
 });
 
 it('forks dice that depend on the seed and the name only', () => {

@@ -12,12 +12,7 @@
 import { assert } from '../src/errors/errors.ts';
 import { CommitNews } from '../src/log/group/commit-news.ts';
 import { Driver, type Settled } from '../src/log/group/driver.ts';
-import {
-  type CommitOperations,
-  DriverLog,
-  type GroupWrite,
-  type ReadLog,
-} from '../src/log/group/driver-log.ts';
+import { type CommitOperations, DriverLog, type GroupWrite, type ReadLog } from '../src/log/group/driver-log.ts';
 import { type Arrivals, type JoiningStep, nextJoiningStep } from '../src/log/group/joining.ts';
 import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
 import {
@@ -28,13 +23,7 @@ import {
   type LogPosition,
   type Membership,
 } from '../src/log/group/raft/entry.ts';
-import type {
-  DurableState,
-  RaftEffect,
-  RaftEvent,
-  RaftNotice,
-  RaftRequest,
-} from '../src/log/group/raft/events.ts';
+import type { DurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
 import { lastPosition } from '../src/log/group/raft/log.ts';
 import { membershipOf } from '../src/log/group/raft/log-changes.ts';
 import { electors } from '../src/log/group/raft/membership.ts';
@@ -51,14 +40,7 @@ import type { AppliedState, NodeMessage } from './commands.ts';
 import type { Transaction } from './history.ts';
 import { type KnownMembership, knownMembership } from './known-memberships.ts';
 import { ReadDesk } from './read-desk.ts';
-import type {
-  Answer,
-  ReadAnswer,
-  ReadRequest,
-  TransactionAnswer,
-  WriteAnswer,
-  WriteRequest,
-} from './requests.ts';
+import type { Answer, ReadAnswer, ReadRequest, TransactionAnswer, WriteAnswer, WriteRequest } from './requests.ts';
 import { TransactionDesk } from './transaction-desk.ts';
 import { TransferDesk } from './transfer-desk.ts';
 import type { World } from './world.ts';
@@ -344,10 +326,7 @@ export class Replica {
         return this.#transfers.stateNeeded(notice);
       case 'forgetful':
         // Disks keep what they confirmed here, unless a planted bug concerns that.
-        assert(
-          this.#start.canary !== noCanary,
-          'a disk that keeps what it said is not taken for a forgetful one',
-        );
+        assert(this.#start.canary !== noCanary, 'a disk that keeps what it said is not taken for a forgetful one');
         return this.#noteChange(notice);
       default:
         return this.#noteChange(notice);
@@ -407,8 +386,7 @@ export class Replica {
       send: ports.send,
       leader: () => this.knownLeader(),
       // While a fetched state is being written to the disk, the log begins after the visible state.
-      pointAt: (index) =>
-        index < this.#raft.log.start.index ? undefined : statePoint(this.#raft, asIndex(index)),
+      pointAt: (index) => (index < this.#raft.log.start.index ? undefined : statePoint(this.#raft, asIndex(index))),
       mayInstall: (scope, point) => mayInstall(this.#raft, scope, point),
       install: (point, write) => this.#driver.request({ kind: 'state_installed', point }, write),
       recover: (write, committed) => {
@@ -446,8 +424,6 @@ export class Replica {
 export function majorityMatch(raft: Raft, role: LeaderRole): LogIndex {
   const voters = electors(membershipOf(raft) ?? { members: [], lineage: asTerm(0) });
   if (voters.length === 0) return asIndex(0);
-  const held = voters.map(({ id }) =>
-    id === raft.self ? raft.log.persisted : (role.progress.get(id)?.match ?? 0),
-  );
+  const held = voters.map(({ id }) => (id === raft.self ? raft.log.persisted : (role.progress.get(id)?.match ?? 0)));
   return asIndex(reachedBy(majorityOf(held.length), held));
 }

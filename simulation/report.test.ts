@@ -20,9 +20,7 @@ describe('what is printed of a failure', () => {
 
   it('says what was broken and how to run it again', () => {
     expect(text).toMatch(/^seed 1: it broke a promise/);
-    expect(text).toMatch(
-      / {2}durability: semi-sync write \d+ of d\d .* was acknowledged while on the disk of/,
-    );
+    expect(text).toMatch(/ {2}durability: semi-sync write \d+ of d\d .* was acknowledged while on the disk of/);
     expect(text).toContain(
       'at commit abc1234:\n  npm run simulate -- --seed 1 --time 2 --profile calm --nodes 3 --canary acknowledged-early',
     );
@@ -43,8 +41,7 @@ describe('options', () => {
   });
 
   it('are read', () => {
-    const argv =
-      '--seed 7 --seeds 3 --jobs 2 --time 4 --profile crash --nodes 5 --canary stale-read --trace 9 --help';
+    const argv = '--seed 7 --seeds 3 --jobs 2 --time 4 --profile crash --nodes 5 --canary stale-read --trace 9 --help';
     expect(parseOptions(argv.split(' '))).toEqual({
       seed: 7,
       seeds: 3,

@@ -25,9 +25,7 @@ export type WriteAnswer =
   | { readonly kind: 'refused'; readonly leader: string | undefined }
   | { readonly kind: 'unknown' };
 
-export type TransactionAnswer =
-  | TransactionResult
-  | { readonly kind: 'try_again'; readonly leader: string | undefined };
+export type TransactionAnswer = TransactionResult | { readonly kind: 'try_again'; readonly leader: string | undefined };
 
 export interface ReadRequest {
   readonly document: string;

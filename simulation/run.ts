@@ -177,9 +177,7 @@ function runPhases(
   return [
     ...cluster.fencing.finish(records),
     ...checkLinearizability(records),
-    ...checkTransactions(
-      cluster.truth().bindingTransactions(transacting.flatMap((client) => client.records)),
-    ),
+    ...checkTransactions(cluster.truth().bindingTransactions(transacting.flatMap((client) => client.records))),
     ...checkDurability({ records, applied, recovered: cluster.recoveredValues() }),
     ...checkSessions({ records, applied }),
     ...checkLateWrites(applied),

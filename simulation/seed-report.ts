@@ -75,10 +75,7 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
   return run({ seed, nodes, seconds, profile, canary: plantedBugs[bug]?.canary ?? noCanary });
 }
 
-function failureText(
-  { nodes, profile, canary, seconds, traceLines }: SimulateOptions,
-  result: RunSummary,
-): string {
+function failureText({ nodes, profile, canary, seconds, traceLines }: SimulateOptions, result: RunSummary): string {
   const { seed } = result;
   const command = { seed, seconds, profile, nodes: nodes ?? nodesOfSeed(seed), canary };
   return renderFailure({ result, command, commit: currentCommit(), traceLines }) ?? '';

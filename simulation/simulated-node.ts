@@ -313,8 +313,7 @@ export class SimulatedNode {
     if (this.disk.get(recoveredKey(group, position)) !== undefined) return true;
     if (stored !== undefined) return false;
     // A witness has only positions, and forgets them when it learns of a later one.
-    if (this.isWitness())
-      return (readLog(this.disk.entries(logRange(group))).durable?.start.index ?? 0) >= index;
+    if (this.isWitness()) return (readLog(this.disk.entries(logRange(group))).durable?.start.index ?? 0) >= index;
     return this.appliedOnDisk() >= index;
   }
 

@@ -78,9 +78,7 @@ export class TransactionDesk {
     } else if (kind === 'repeated' || isAfterBarrier)
       answer(this.#told(kind === 'conflict' ? 'conflict' : 'committed'));
     else
-      readBarrier((isReady) =>
-        isReady ? this.#try({ ...attempt, isAfterBarrier: true }) : answer(this.#tryAgain()),
-      );
+      readBarrier((isReady) => (isReady ? this.#try({ ...attempt, isAfterBarrier: true }) : answer(this.#tryAgain())));
   }
 
   #told(kind: 'committed' | 'conflict', index = this.#ports.appliedIndex()): TransactionAnswer {

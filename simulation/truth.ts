@@ -41,8 +41,7 @@ export class Truth {
 
   see(sighting: Sighting): void {
     const known = this.#applied.get(sighting.index);
-    if (known !== undefined && known.term !== sighting.term)
-      this.#partedAt = Math.min(this.#partedAt, sighting.index);
+    if (known !== undefined && known.term !== sighting.term) this.#partedAt = Math.min(this.#partedAt, sighting.index);
     if (known === undefined || known.lineage < sighting.lineage) this.#applied.set(sighting.index, sighting);
   }
 

@@ -181,8 +181,7 @@ class Client {
     world.note(call.client, 'reads', { document, level, node: node.id, after: request.after });
     const finish = this.#once((told: ReadAnswer | undefined) => {
       world.note(call.client, told?.kind ?? 'unknown', { document, ...told });
-      const result =
-        told?.kind === 'answered' ? { ...told, at: world.now() } : (told ?? { kind: 'unknown' as const });
+      const result = told?.kind === 'answered' ? { ...told, at: world.now() } : (told ?? { kind: 'unknown' as const });
       this.#shared.keep({ ...call, result });
       if (told?.kind !== 'answered') return;
       this.#known.set(document, told.value);
@@ -242,11 +241,7 @@ function promiseOf(policy: AckPolicy): AckPromise {
   return { kind: policy.kind, disksMin: 1 };
 }
 
-function writeRecord(
-  call: Omit<WriteRecord, 'result'>,
-  told: WriteAnswer | undefined,
-  at: number,
-): WriteRecord {
+function writeRecord(call: Omit<WriteRecord, 'result'>, told: WriteAnswer | undefined, at: number): WriteRecord {
   switch (told?.kind) {
     case 'acknowledged': {
       const { ack, ...result } = told;

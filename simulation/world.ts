@@ -71,10 +71,7 @@ export class World {
 
   /** Runs `event` after this delay. The returned function cancels it. */
   after(delayMicroseconds: number, event: () => void): () => void {
-    const scheduled = this.#timeline.queue.push(
-      this.#timeline.now + Math.max(0, Math.round(delayMicroseconds)),
-      event,
-    );
+    const scheduled = this.#timeline.queue.push(this.#timeline.now + Math.max(0, Math.round(delayMicroseconds)), event);
     return () => {
       scheduled.run = undefined;
     };

@@ -62,9 +62,7 @@ async function run([command, ...rest]: readonly string[]): Promise<number | unde
 function report(error: unknown): number {
   const isDamage = error instanceof TercetError && error.code === 'damaged_data';
   const isMistake = error instanceof OptionsError || error instanceof DataDirectoryError || isDamage;
-  process.stderr.write(
-    `tercet: ${isMistake ? error.message : error instanceof Error ? error.stack : String(error)}\n`,
-  );
+  process.stderr.write(`tercet: ${isMistake ? error.message : error instanceof Error ? error.stack : String(error)}\n`);
   return error instanceof OptionsError ? 2 : 1;
 }
 

@@ -105,8 +105,7 @@ test('a page from an origin that is named may call it', async () => {
 
 test('a line of the log reads as a sentence at a terminal', () => {
   const time = new Date('2026-01-02T03:04:05').getTime();
-  const line = (fields: object) =>
-    plainLine(JSON.stringify({ level: 40, time, node: 'n1', msg: 'slow', ...fields }));
+  const line = (fields: object) => plainLine(JSON.stringify({ level: 40, time, node: 'n1', msg: 'slow', ...fields }));
   expect(line({})).toBe('03:04:05 n1 warn: slow\n');
   expect(line({ database: 'notes', ms: 7 })).toBe('03:04:05 n1 warn: slow (database: notes, ms: 7)\n');
   expect(line({ err: { stack: 'Error: x\n  at y' } })).toBe('03:04:05 n1 warn: slow\n  Error: x\n  at y\n');

@@ -54,12 +54,7 @@ import type { Sharing } from './sharing/sharing.ts';
 import { SingleLeader } from './single-leader/single-leader.ts';
 import { diskRoom } from './store/disk-room.ts';
 import { NodeTraces } from './traces/traces.ts';
-import {
-  createNodeAccess,
-  createProviderTokens,
-  createUserDatabases,
-  requireWriter,
-} from './wiring/access.ts';
+import { createNodeAccess, createProviderTokens, createUserDatabases, requireWriter } from './wiring/access.ts';
 import { clusterRules, editReplicator } from './wiring/cluster.ts';
 import { createDatabases, followPlace, identify, loadDatabases } from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
@@ -235,9 +230,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
       onCaughtUp: (...told) => void roamingClients.tellCaughtUp(...told).catch(onDefect),
     }),
   );
-  const owners = parts.add(
-    new OwnersUpkeep({ ...base, cluster, leaderless, isHeard: () => copyProgress.isHeard() }),
-  );
+  const owners = parts.add(new OwnersUpkeep({ ...base, cluster, leaderless, isHeard: () => copyProgress.isHeard() }));
   parts.add(
     new DocumentRepair({
       ...base,
@@ -283,9 +276,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
   databases.inherit((database) => sharing.inheritedBy(database));
   const copying = addSwitchCopying(parts, { ...base, indexes });
   const freeBytes = async () => (isInMemory ? undefined : (await diskRoom(dataDirectory))?.freeBytes);
-  const switches = parts.add(
-    new Switches({ ...base, cluster, region, leaderless, wholeness, copying, freeBytes }),
-  );
+  const switches = parts.add(new Switches({ ...base, cluster, region, leaderless, wholeness, copying, freeBytes }));
   const collaboration = new Pages({
     ...base,
     node: name,
@@ -343,9 +334,7 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     name,
     url,
     fetch,
-    databases: embeddedDatabases(databases, wholeness, (err) =>
-      log.error({ err }, 'a listener of onUpdate threw'),
-    ),
+    databases: embeddedDatabases(databases, wholeness, (err) => log.error({ err }, 'a listener of onUpdate threw')),
     close: () => parts.close(),
     renewCertificates: () => certificates.renew(),
   };

@@ -56,10 +56,7 @@ const lookMs = 10;
  * await fetch(`${cluster.urls[1]}/orders`, { method: 'PUT' });
  * await cluster.close();
  */
-export async function openTestCluster({
-  nodes: count = 3,
-  ...options
-}: TestClusterOptions = {}): Promise<TestCluster> {
+export async function openTestCluster({ nodes: count = 3, ...options }: TestClusterOptions = {}): Promise<TestCluster> {
   if (!Number.isInteger(count) || count < 1 || count > 9)
     throw new OptionsError(`A cluster for tests has 1 to 9 nodes, not ${count}.`);
   const urls = (await choosePorts(0, count)).ports.map((port) => `http://127.0.0.1:${port}`);
@@ -125,19 +122,13 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClu
       const answer = await node.fetch(path, { headers, ...init });
       const text = await answer.text();
       if (answer.ok && isDone(JSON.parse(text))) return;
-      if (performance.now() > deadline)
-        throw new Error(`${node.name} did not become ready: ${path} answers ${text}`);
+      if (performance.now() > deadline) throw new Error(`${node.name} did not become ready: ${path} answers ${text}`);
       await sleep(lookMs);
     }
   }
   // A node drops a request for its vote until it has founded the group.
   for (const node of nodes) await untilOk(node, '/_cluster', {}, ({ membership }) => Boolean(membership));
   // The nodes would wait a second for a leader before they elect one.
-  await untilOk(
-    nodes[0]!,
-    '/_cluster/promote',
-    { method: 'POST', body: '{"node":"n1"}' },
-    ({ ok }) => ok === true,
-  );
+  await untilOk(nodes[0]!, '/_cluster/promote', { method: 'POST', body: '{"node":"n1"}' }, ({ ok }) => ok === true);
   for (const node of nodes) for (const path of ['/readyz', '/_users']) await untilOk(node, path);
 }

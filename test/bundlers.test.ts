@@ -9,8 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { root } from './end-to-end/build.ts';
 import { onlyInLongRuns } from './tiers.ts';
 
-const packages =
-  'next react react-dom webpack vite zod valibot arktype typescript@5.9 @types/react @types/node@20';
+const packages = 'next react react-dom webpack vite zod valibot arktype typescript@5.9 @types/react @types/node@20';
 const timeMsMax = 600_000;
 
 const page = `
@@ -105,33 +104,15 @@ describe.skipIf(!process.env.TERCET_BUNDLERS)(`an app (${onlyInLongRuns})`, { ti
     for (const path of ['package.json', 'dist/collation'])
       await cp(join(root, path), join(source, path), { recursive: true });
     const tsc = join(root, 'node_modules/typescript/bin/tsc');
-    await run(
-      'node',
-      tsc,
-      '-p',
-      join(root, 'tsconfig.build.json'),
-      '--noCheck',
-      '--outDir',
-      join(source, 'dist'),
-    );
-    const { scripts, workspaces, ...manifest } = JSON.parse(
-      await readFile(join(root, 'package.json'), 'utf8'),
-    );
+    await run('node', tsc, '-p', join(root, 'tsconfig.build.json'), '--noCheck', '--outDir', join(source, 'dist'));
+    const { scripts, workspaces, ...manifest } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'));
     await writeFile(join(source, 'package.json'), JSON.stringify(manifest));
     for (const [path, text] of Object.entries({ ...files, 'package.json': '{ "type": "module" }' })) {
       await mkdir(dirname(join(cwd, path)), { recursive: true });
       await writeFile(join(cwd, path), text);
     }
     const archive = (await run('npm', 'pack', '--silent', source)).trim();
-    await run(
-      'npm',
-      'install',
-      '--no-audit',
-      '--no-fund',
-      '--prefer-offline',
-      `./${archive}`,
-      ...packages.split(' '),
-    );
+    await run('npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', `./${archive}`, ...packages.split(' '));
   }, timeMsMax);
   afterAll(() => rm(cwd, { recursive: true, force: true }));
 

@@ -27,10 +27,7 @@ export function createAuthority(directory: string, authority = 'authority'): Aut
   };
   const issuer = newParty(authority);
   return {
-    ca: write(
-      `${authority}.pem`,
-      certificate({ issuer, subject: issuer, days: 365, extension: isAuthority }),
-    ),
+    ca: write(`${authority}.pem`, certificate({ issuer, subject: issuer, days: 365, extension: isAuthority })),
     issue: (name, { days = 365 } = {}) => {
       const subject = newParty(name);
       return {
@@ -86,8 +83,7 @@ const tags = {
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts);
   const { length } = content;
-  const size =
-    length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
+  const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
   return Buffer.concat([Buffer.of(tag, ...size), content]);
 }
 
@@ -108,8 +104,5 @@ const yes = der(tags.boolean, Buffer.of(0xff));
 const isAuthority = sequence(basicConstraints, yes, der(tags.bytes, sequence(yes)));
 const loopbackNames = sequence(
   subjectAltName,
-  der(
-    tags.bytes,
-    sequence(der(tags.address, Buffer.of(127, 0, 0, 1)), der(tags.hostName, Buffer.from('localhost'))),
-  ),
+  der(tags.bytes, sequence(der(tags.address, Buffer.of(127, 0, 0, 1)), der(tags.hostName, Buffer.from('localhost')))),
 );

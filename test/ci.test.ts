@@ -15,18 +15,11 @@ const needed = [...readFileSync(script, 'utf8').matchAll(/\[(\w+)\]=/g)].map(([,
 function runWith({ daily = 'echo 5 passed, 0 failed', without = '' }) {
   const bin = mkdtempSync(join(tmpdir(), 'tercet-ci-'));
   onTestFinished(() => rmSync(bin, { recursive: true }));
-  const program = (name: string, body = '') =>
-    writeFileSync(join(bin, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+  const program = (name: string, body = '') => writeFileSync(join(bin, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
   for (const name of real)
-    symlinkSync(
-      execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(),
-      join(bin, name),
-    );
+    symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), join(bin, name));
   for (const name of [...needed, 'apt-get', 'sudo']) if (name !== without) program(name);
-  program(
-    'npm',
-    `echo "npm $*"; if [ "$1" = test ]; then ${daily}; else echo 7 passed, 0 failed, 2 skipped; fi`,
-  );
+  program('npm', `echo "npm $*"; if [ "$1" = test ]; then ${daily}; else echo 7 passed, 0 failed, 2 skipped; fi`);
   const { status, stdout, stderr } = spawnSync(script, { env: { PATH: bin }, encoding: 'utf8' });
   const lines = stdout.trim().split('\n');
   return {

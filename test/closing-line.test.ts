@@ -101,9 +101,7 @@ test('a run of a whole tier names the commands for the other tests', () => {
 });
 
 test('a run names its ten slowest files, with their wall time and their processor time', () => {
-  const modules = Array.from({ length: 12 }, (_, at) =>
-    moduleOf([], { path: `f${at}`, duration: at * 1_000 }),
-  );
+  const modules = Array.from({ length: 12 }, (_, at) => moduleOf([], { path: `f${at}`, duration: at * 1_000 }));
   const lines = report(modules);
   expect(lines.slice(1, 3)).toEqual(['   11 s   22 s  f11', '   10 s   20 s  f10']);
   expect(lines.slice(10)).toEqual(['    2 s    4 s  f2', '   66 s  132 s  all files', '0 passed, 0 failed']);

@@ -28,9 +28,7 @@ export function closingLine(suite: Suite): Reporter {
       const failures = [
         ...tests.flatMap((test) => {
           const { errors, state } = test.result();
-          return state === 'failed'
-            ? [failure(`${test.module.relativeModuleId} > ${test.fullName}`, errors)]
-            : [];
+          return state === 'failed' ? [failure(`${test.module.relativeModuleId} > ${test.fullName}`, errors)] : [];
         }),
         ...modules
           .filter((module) => module.state() === 'failed' && module.errors().length > 0)
@@ -48,10 +46,7 @@ export function closingLine(suite: Suite): Reporter {
 /** Vitest does not say in which file a worker died. */
 function outsideOfTests(modules: readonly TestModule[]): string {
   const unfinished = modules.filter((module) => ['pending', 'queued'].includes(module.state()));
-  return [
-    'outside of any test',
-    ...unfinished.map((module) => `${module.relativeModuleId} did not end`),
-  ].join(', ');
+  return ['outside of any test', ...unfinished.map((module) => `${module.relativeModuleId} did not end`)].join(', ');
 }
 
 function failure(where: string, [error]: readonly TestError[]): string {

@@ -42,9 +42,10 @@ const environment: Readonly<Record<string, string>> = Object.fromEntries([
     value!.replace(/\$\{(\w+):\?.*\}/, (_, variable: string) => dotEnv[variable]!),
   ]),
 ]);
-const services = [...compose.matchAll(/^ {2}(\w+):\n {4}<<: \*node\n((?: {4}.*\n)+)/gm)].map(
-  ([, name, text]) => ({ name: name!, text: text! }),
-);
+const services = [...compose.matchAll(/^ {2}(\w+):\n {4}<<: \*node\n((?: {4}.*\n)+)/gm)].map(([, name, text]) => ({
+  name: name!,
+  text: text!,
+}));
 const probes = [listIn(last('HEALTHCHECK'), 'CMD'), listIn(compose, 'test').slice(1)];
 
 function probe([, ...words]: readonly string[], url: string): Promise<unknown> {
@@ -121,8 +122,7 @@ it.skipIf(!process.env.TERCET_IMAGE)(
     const folder = await mkdtemp(join(tmpdir(), 'tercet-image-'));
     await chmod(folder, 0o755);
     const nodes: ChildProcess[] = [];
-    const stop = () =>
-      Promise.all(nodes.splice(0).map((node) => (node.kill() ? once(node, 'exit') : [node.exitCode])));
+    const stop = () => Promise.all(nodes.splice(0).map((node) => (node.kill() ? once(node, 'exit') : [node.exitCode])));
     onTestFinished(async () => {
       await stop();
       await rm(folder, { recursive: true });
@@ -152,8 +152,7 @@ it.skipIf(!process.env.TERCET_IMAGE)(
           }),
         );
       for (const url of urls)
-        for (const words of probes)
-          await vi.waitFor(() => probe(words, url), { timeout: 60_000, interval: 200 });
+        for (const words of probes) await vi.waitFor(() => probe(words, url), { timeout: 60_000, interval: 200 });
     };
 
     await start();

@@ -81,9 +81,7 @@ describe('ARCHITECTURE.md', () => {
   it('names only files that exist', () => {
     const paths = page.match(/(?<=`)[a-z/-]+(\.ts|\/)(?=`)/g) ?? [];
     expect(paths).toContain('peers/messages.ts');
-    expect(paths.filter((path) => !['.', 'src'].some((from) => existsSync(join(root, from, path))))).toEqual(
-      [],
-    );
+    expect(paths.filter((path) => !['.', 'src'].some((from) => existsSync(join(root, from, path))))).toEqual([]);
   });
 });
 
@@ -130,9 +128,7 @@ function ownEndpoints(): readonly string[] {
   const { inDatabase, inDesign, server, unlessDatabase } = routes;
   const below = (start: string, table: ReadonlyMap<string, ReadonlyMap<string, unknown>>) =>
     [...table].flatMap(([name, methods]) =>
-      pathsOfCouchdb.has(start + name)
-        ? []
-        : [...methods.keys()].map((method) => `${method} ${start}${name}`),
+      pathsOfCouchdb.has(start + name) ? [] : [...methods.keys()].map((method) => `${method} ${start}${name}`),
     );
   return [
     ...[...below('/', server), ...below('/', unlessDatabase)],
@@ -157,9 +153,7 @@ describe('docs/reference/http-api.md', () => {
   });
 
   it('names every header that answers have', () => {
-    const folders = ['exchange', 'request', 'documents', 'feeds'].map((name) =>
-      join(root, 'src', 'http', name),
-    );
+    const folders = ['exchange', 'request', 'documents', 'feeds'].map((name) => join(root, 'src', 'http', name));
     const sources = folders.flatMap((folder) =>
       readdirSync(folder).map((file) => readFileSync(join(folder, file), 'utf8')),
     );

@@ -8,10 +8,7 @@ export interface Machine {
   readonly env: NodeJS.ProcessEnv;
 }
 
-export function findBrowser(
-  machine: Machine = process,
-  exists: (path: string) => boolean = existsSync,
-): string {
+export function findBrowser(machine: Machine = process, exists: (path: string) => boolean = existsSync): string {
   const chosen = machine.env.CHROME_BIN;
   const found = (chosen ? [chosen] : usualPlaces(machine)).find((path) => exists(path));
   if (found !== undefined) return found;
@@ -54,20 +51,9 @@ function usualPlaces({ platform, env }: Machine): readonly string[] {
       ...within(path, ['chrome.exe', 'msedge.exe']),
     ];
   }
-  const commands = [
-    'chromium',
-    'chromium-browser',
-    'google-chrome',
-    'google-chrome-stable',
-    'microsoft-edge',
-  ];
+  const commands = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable', 'microsoft-edge'];
   if (platform !== 'darwin')
     return [...within([...path, '/usr/bin', '/snap/bin'], commands), '/opt/google/chrome/chrome'];
-  const apps = ['Chromium', 'Google Chrome', 'Microsoft Edge'].map(
-    (app) => `${app}.app/Contents/MacOS/${app}`,
-  );
-  return [
-    ...within(['/Applications', env.HOME && `${env.HOME}/Applications`], apps),
-    ...within(path, commands),
-  ];
+  const apps = ['Chromium', 'Google Chrome', 'Microsoft Edge'].map((app) => `${app}.app/Contents/MacOS/${app}`);
+  return [...within(['/Applications', env.HOME && `${env.HOME}/Applications`], apps), ...within(path, commands)];
 }

@@ -23,11 +23,7 @@ export function signingKey(alg = 'ES256', kid: string = randomUUID()): SigningKe
   return { alg, kid, privateKey, jwk: { ...publicKey.export({ format: 'jwk' }), kid, use: 'sig' } };
 }
 
-export function signed(
-  { alg, kid, privateKey }: SigningKey,
-  claims: object,
-  header: object = {},
-): Promise<string> {
+export function signed({ alg, kid, privateKey }: SigningKey, claims: object, header: object = {}): Promise<string> {
   return new SignJWT({ ...claims }).setProtectedHeader({ alg, kid, ...header }).sign(privateKey);
 }
 

@@ -37,14 +37,7 @@ interface PackageManifest {
 /** What a build needs. The sample and the sort order are brought along, because making them takes many seconds or large packages. */
 const sources = [
   ...['src', 'scripts', 'dist/sample', 'dist/collation', 'tsconfig.json', 'tsconfig.build.json'],
-  ...[
-    'console',
-    'examples/shared',
-    'examples/tsconfig.json',
-    'simulation',
-    'package.json',
-    'package-lock.json',
-  ],
+  ...['console', 'examples/shared', 'examples/tsconfig.json', 'simulation', 'package.json', 'package-lock.json'],
 ];
 /** The others are for tests: npm installs them too for whoever installs from git, which takes a minute and shows nothing. */
 const buildPackages = ['@types/node', '@types/ws', 'date-holidays', 'typescript'];
@@ -54,8 +47,7 @@ const isWindows = process.platform === 'win32';
 /** Makes a repository as somebody would install it from, without what was built here. */
 async function makeRepository(directory: string, manifest: PackageManifest): Promise<void> {
   const pages = manifest.files.filter((path) => !path.startsWith('dist/'));
-  for (const path of [...sources, ...pages])
-    await cp(join(root, path), join(directory, path), { recursive: true });
+  for (const path of [...sources, ...pages]) await cp(join(root, path), join(directory, path), { recursive: true });
   await changeJson(join(directory, 'package.json'), keepBuildPackages);
   await changeJson(join(directory, 'package-lock.json'), (lock) =>
     keepBuildPackages((lock.packages as Readonly<Record<string, Json>>)['']!),
@@ -159,9 +151,7 @@ describe('the published package', () => {
 
   it('can be required from CommonJS', async () => {
     // React is an optional peer, which is not installed here.
-    const entries = ['', '/client', '/device', '/text', '/testing'].map(
-      (path) => `require('tercet${path}');`,
-    );
+    const entries = ['', '/client', '/device', '/text', '/testing'].map((path) => `require('tercet${path}');`);
     const program = `${entries.join('')} console.log(typeof require('tercet').openNode)`;
     const { stdout } = await execute(process.execPath, ['-e', program], { cwd: installed.tarball });
     expect(stdout.trim()).toBe('function');
@@ -258,9 +248,7 @@ it('a fresh clone is not packed without code, and says what is missing', async (
   onTestFinished(() => rm(cwd, { recursive: true, force: true }));
   for (const path of ['scripts', 'package.json', 'src/main.ts'])
     await cp(join(root, path), join(cwd, path), { recursive: true });
-  await expect(execute('npm', ['pack'], { cwd, shell: isWindows })).rejects.toThrow(
-    'npm install --include=dev',
-  );
+  await expect(execute('npm', ['pack'], { cwd, shell: isWindows })).rejects.toThrow('npm install --include=dev');
 });
 
 describe('the lock file', () => {
@@ -274,8 +262,7 @@ describe('the lock file', () => {
     };
     const missing = Object.entries(lock.packages).flatMap(([path, { optionalDependencies = {} }]) =>
       Object.keys(optionalDependencies).filter(
-        (name) =>
-          !(`node_modules/${name}` in lock.packages || `${path}/node_modules/${name}` in lock.packages),
+        (name) => !(`node_modules/${name}` in lock.packages || `${path}/node_modules/${name}` in lock.packages),
       ),
     );
     expect(missing).toEqual([]);

@@ -11,8 +11,7 @@ test('source that changes after a release needs a new version, in every file tha
   const cwd = mkdtempSync(join(tmpdir(), 'tercet-release-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   const write = (path: string, text: string) => writeFileSync(join(cwd, path), text);
-  const run = (...flags: string[]) =>
-    spawnSync(process.execPath, [script, ...flags], { cwd, encoding: 'utf8' });
+  const run = (...flags: string[]) => spawnSync(process.execPath, [script, ...flags], { cwd, encoding: 'utf8' });
   const setVersion = (version: string) => {
     for (const path of ['package.json', 'package-lock.json']) write(path, JSON.stringify({ version }));
   };

@@ -6,6 +6,5 @@
 import fc from 'fast-check';
 
 const seed = process.env.TERCET_SEED ?? '1';
-if (!/^(new|-?\d+)$/.test(seed))
-  throw new Error(`TERCET_SEED must be "new" or a whole number, not "${seed}".`);
+if (!/^(new|-?\d+)$/.test(seed)) throw new Error(`TERCET_SEED must be "new" or a whole number, not "${seed}".`);
 fc.configureGlobal(seed === 'new' ? {} : { seed: Number(seed) });

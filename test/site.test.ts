@@ -35,9 +35,7 @@ describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => 
   }
 
   it('has every page and heading that its links name', () => {
-    const pages = readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((name) =>
-      name.endsWith('.html'),
-    );
+    const pages = readdirSync(site, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
     const texts = new Map(pages.map((name) => [join(site, name), readFileSync(join(site, name), 'utf8')]));
     const links = pages.flatMap((name) =>
       [...texts.get(join(site, name))!.matchAll(/<a [^>]*?href="([^"]+)"/g)].map(
@@ -49,9 +47,7 @@ describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => 
         ? !existsSync(fileOf(link))
         : !texts.get(fileOf(link))?.includes(`id="${decodeURI(link.hash.slice(1))}"`);
     expect(links.length).toBeGreaterThan(1_000);
-    expect(new Set(links.filter((link) => link.origin === origin && isDead(link)).map(String))).toEqual(
-      new Set(),
-    );
+    expect(new Set(links.filter((link) => link.origin === origin && isDead(link)).map(String))).toEqual(new Set());
   });
 
   it('has the comments of the source in its reference', () => {
@@ -60,20 +56,15 @@ describe.skipIf(!process.env.TERCET_SITE)(`the site (${onlyInLongRuns})`, () => 
     );
   });
 
-  it.each([
-    'Merkle tree',
-    'hinted handoff',
-    'CRDT',
-    'split brain',
-    'backpressure',
-    'pagination',
-    'openDevice',
-  ])('finds %s', async (words) => {
-    const page = await open('/');
-    await page.getByRole('button', { name: 'Search' }).click();
-    await page.getByRole('searchbox').fill(words);
-    await page.getByRole('option').filter({ hasText: words }).first().waitFor();
-  });
+  it.each(['Merkle tree', 'hinted handoff', 'CRDT', 'split brain', 'backpressure', 'pagination', 'openDevice'])(
+    'finds %s',
+    async (words) => {
+      const page = await open('/');
+      await page.getByRole('button', { name: 'Search' }).click();
+      await page.getByRole('searchbox').fill(words);
+      await page.getByRole('option').filter({ hasText: words }).first().waitFor();
+    },
+  );
 
   it('plays a scenario that a page links to, without a node', async () => {
     const page = await open('/docs/concepts/ddia.html');

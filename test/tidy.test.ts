@@ -34,21 +34,13 @@ describe('tidy', () => {
   const violations = findViolations(tree);
 
   describe.each(rules)('$name', (rule) => {
-    it.each(rule.broken.map((file, index) => ({ index, file })))(
-      'is red on broken example $index',
-      ({ file }) => {
-        expect(findViolations([parseSource(file)]).map((violation) => violation.rule)).toContain(rule.name);
-      },
-    );
+    it.each(rule.broken.map((file, index) => ({ index, file })))('is red on broken example $index', ({ file }) => {
+      expect(findViolations([parseSource(file)]).map((violation) => violation.rule)).toContain(rule.name);
+    });
 
-    it.each(rule.allowed.map((file, index) => ({ index, file })))(
-      'is green on allowed example $index',
-      ({ file }) => {
-        expect(
-          findViolations([parseSource(file)]).filter((violation) => violation.rule === rule.name),
-        ).toEqual([]);
-      },
-    );
+    it.each(rule.allowed.map((file, index) => ({ index, file })))('is green on allowed example $index', ({ file }) => {
+      expect(findViolations([parseSource(file)]).filter((violation) => violation.rule === rule.name)).toEqual([]);
+    });
 
     it('is green on the tree', () => {
       const found = violations.filter((violation) => violation.rule === rule.name);

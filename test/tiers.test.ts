@@ -59,12 +59,10 @@ test('daily tests start only git and the shell, which npm needs too', () => {
 });
 
 test('a long run sets every variable that makes a test longer, for every file that reads it', () => {
-  const others =
-    /^(PATH|CHROME_BIN|NEWEST_NODE_BIN|TERCET_ENGINES|NO_COLOR|UPDATE_\w+|VITEST_\w+|\w+_PATIENCE_MS)$/;
+  const others = /^(PATH|CHROME_BIN|NEWEST_NODE_BIN|TERCET_ENGINES|NO_COLOR|UPDATE_\w+|VITEST_\w+|\w+_PATIENCE_MS)$/;
   const variablesIn = (path: string) =>
     [...(texts.get(path) ?? '').matchAll(/process\.env\.([A-Z_]+)/g)].map(([, name]) => name!);
-  const isSet = (name: string, path: string) =>
-    longVariants[name]?.slice(1).some((place) => path.startsWith(place));
+  const isSet = (name: string, path: string) => longVariants[name]?.slice(1).some((place) => path.startsWith(place));
   const switches = new Map(
     [...texts.keys()].map((path) => [path, variablesIn(path).filter((name) => !others.test(name))]),
   );

@@ -78,8 +78,7 @@ export async function followTutorial(folder: string): Promise<void> {
     expect(commands[0]).toContain(words);
     return commands.shift()!;
   }
-  const repeat = (command: string) =>
-    expect.poll(() => terminal.type(command), { interval: 500, timeout: 60_000 });
+  const repeat = (command: string) => expect.poll(() => terminal.type(command), { interval: 500, timeout: 60_000 });
 
   await terminal.run(`export TERCET_URL=${here('http://127.0.0.1:5984')}`);
   await terminal.run(next('tercet serve'));
@@ -124,8 +123,7 @@ export async function followTutorial(folder: string): Promise<void> {
   await shows(ben, 'oat milk');
 
   await terminal.run(next('--peers'));
-  for (const page of [anna, ben])
-    await rowOf(page, 'oat milk').getByRole('checkbox', { checked: true }).waitFor();
+  for (const page of [anna, ben]) await rowOf(page, 'oat milk').getByRole('checkbox', { checked: true }).waitFor();
   const status = next('tercet status');
   await repeat(status).toContain('3 of 3 voters');
 

@@ -52,8 +52,7 @@ async function prepare(urls: readonly string[]): Promise<true | undefined> {
     readonly string[]
   >[];
   for (const name of names)
-    if (!seen[0]!.cluster_nodes.includes(name))
-      await requestJson(`${first}/_node/_local/_nodes/${name}`, 'PUT', {});
+    if (!seen[0]!.cluster_nodes.includes(name)) await requestJson(`${first}/_node/_local/_nodes/${name}`, 'PUT', {});
   if (seen.some(({ all_nodes }) => all_nodes.length < names.length)) return undefined;
   const present = (await requestJson(`${first}/_all_dbs`)) as readonly string[];
   // Without its own two databases, CouchDB keeps looking for them, and is not idle.

@@ -19,16 +19,7 @@ export function redisPair(): ClusterSystem {
         const data = join(directory, String(port));
         await mkdir(data, { recursive: true });
         const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
-        const parameters = [
-          '--port',
-          String(port),
-          '--bind',
-          '127.0.0.1',
-          '--dir',
-          data,
-          ...durable,
-          ...extra,
-        ];
+        const parameters = ['--port', String(port), '--bind', '127.0.0.1', '--dir', data, ...durable, ...extra];
         return { command: 'redis-server', parameters, directory };
       };
       const programs = [

@@ -23,8 +23,7 @@ const descriptions: Readonly<Record<Strategy, string>> = {
   'single-leader':
     'tercet, three nodes, a single-leader database, fsync on a majority before every answer, linearizable reads',
   'multi-leader': 'tercet, three nodes, a multi-leader database, fsync on one before every answer, two copy',
-  region:
-    'tercet, three nodes of one region, a multi-leader database, fsync on a majority before every answer',
+  region: 'tercet, three nodes of one region, a multi-leader database, fsync on a majority before every answer',
   leaderless: 'tercet, three nodes, a leaderless database, N=3 W=2 R=2, fsync on two before every answer',
 };
 

@@ -18,12 +18,7 @@ const rows = Object.keys(deviceRows) as DeviceRow[];
 const calmMs = 1_000;
 const idleMs = 2_000;
 
-async function measure(
-  page: Page,
-  system: string,
-  url: string,
-  documents: number,
-): Promise<Record<DeviceRow, number>> {
+async function measure(page: Page, system: string, url: string, documents: number): Promise<Record<DeviceRow, number>> {
   const content = pageBundle("export * from './bench/device-page.ts';", {
     globalName: 'bench',
     minify: true,
@@ -55,8 +50,7 @@ async function measureIdle(page: Page) {
   const session = await page.context().newCDPSession(page);
   await session.send('Performance.enable', { timeDomain: 'threadTicks' });
   const busyMs = async () =>
-    1_000 *
-    (await session.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration')!.value;
+    1_000 * (await session.send('Performance.getMetrics')).metrics.find(({ name }) => name === 'TaskDuration')!.value;
   await sleep(calmMs / 2);
   let requests = 0;
   page.on('request', () => requests++);
@@ -76,9 +70,7 @@ async function measureRounds(context: PartContext, node: RunningNode): Promise<S
     context.progress(`replica in Chromium: ${system}`);
     await inDirectory(context, async (directory) => {
       const browser = await launchProfile(directory);
-      const values = await measure(browser.pages()[0]!, system, node.url, syncDocuments).finally(() =>
-        browser.close(),
-      );
+      const values = await measure(browser.pages()[0]!, system, node.url, syncDocuments).finally(() => browser.close());
       samples.push(...rows.map((row) => ({ row, system, value: values[row] })));
     });
   }

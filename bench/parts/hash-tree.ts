@@ -8,14 +8,7 @@ import type { ReplicatedRevision } from '../../src/database/model.ts';
 import { digestOf, type Revision } from '../../src/document/graph/revision.ts';
 import { digest128 } from '../../src/runtime/digest.ts';
 import { database } from '../database-requests.ts';
-import {
-  cpuMicroseconds,
-  freePort,
-  load,
-  startProcess,
-  stopProcess,
-  waitUntilAnswers,
-} from '../processes.ts';
+import { cpuMicroseconds, freePort, load, startProcess, stopProcess, waitUntilAnswers } from '../processes.ts';
 import type { Sample } from '../rows.ts';
 import type { Settings } from '../settings.ts';
 import { leaderless, openStore } from '../tree-node.ts';
@@ -99,8 +92,7 @@ async function measureCost(context: PartContext): Promise<Sample[]> {
         };
         try {
           for (const node of Object.values(nodes)) await node.warmUp();
-          for (let pair = 0; pair < pairs; pair++)
-            samples.push(...(await measurePair(nodes, pair % 2 === 1)));
+          for (let pair = 0; pair < pairs; pair++) samples.push(...(await measurePair(nodes, pair % 2 === 1)));
         } finally {
           for (const node of Object.values(nodes)) await node.stop();
         }
@@ -110,10 +102,7 @@ async function measureCost(context: PartContext): Promise<Sample[]> {
   return samples;
 }
 
-async function measurePair(
-  nodes: Readonly<Record<Kind, MeasuredNode>>,
-  isReversed: boolean,
-): Promise<Sample[]> {
+async function measurePair(nodes: Readonly<Record<Kind, MeasuredNode>>, isReversed: boolean): Promise<Sample[]> {
   const early = isReversed ? undefined : await nodes.plain.measure();
   const tree = await nodes.tree.measure();
   const plain = early ?? (await nodes.plain.measure());

@@ -13,13 +13,7 @@ import { warmUp } from '../clusters/warm-up.ts';
 import { measureHints } from '../hint-replay.ts';
 import type { LoadResult } from '../load-client.ts';
 import { loadCluster } from '../processes.ts';
-import {
-  type QuorumPeer,
-  type QuorumRowId,
-  quorumMeasurements,
-  quorumPeers,
-  quorumRows,
-} from '../quorum-rows.ts';
+import { type QuorumPeer, type QuorumRowId, quorumMeasurements, quorumPeers, quorumRows } from '../quorum-rows.ts';
 import { measureComparison } from '../replica-comparison.ts';
 import type { ClusterName, Sample } from '../rows.ts';
 import type { Settings } from '../settings.ts';

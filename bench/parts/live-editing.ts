@@ -4,13 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { startAll } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';
 import { database, requestJson } from '../database-requests.ts';
-import {
-  type BenchEditor,
-  keystrokes,
-  type LiveProtocol,
-  openBenchEditor,
-  pastedText,
-} from '../live-editors.ts';
+import { type BenchEditor, keystrokes, type LiveProtocol, openBenchEditor, pastedText } from '../live-editors.ts';
 import { cachedPackage } from '../npm-cache.ts';
 import { freePort, residentBytes, startProcess, stopProcess } from '../processes.ts';
 import { median, type Sample } from '../rows.ts';
@@ -136,9 +130,7 @@ async function measure(server: LiveServer): Promise<readonly Sample[]> {
   const memory = await kilobytesPerPage(server);
   const near = await latencyMs(server, false);
   const far =
-    server.urls.length > 1
-      ? [{ row: 'live-far', system, value: await latencyMs(server, true) } as const]
-      : [];
+    server.urls.length > 1 ? [{ row: 'live-far', system, value: await latencyMs(server, true) } as const] : [];
   const rate = await updatesPerSecond(server);
   return [
     { row: 'live-near', system, value: near },

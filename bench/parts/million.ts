@@ -13,9 +13,7 @@ const megabyte = 1_000_000;
 async function directoryBytes(directory: string): Promise<number> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile());
-  const sizes = await Promise.all(
-    files.map(async (file) => (await stat(join(file.parentPath, file.name))).size),
-  );
+  const sizes = await Promise.all(files.map(async (file) => (await stat(join(file.parentPath, file.name))).size));
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
@@ -75,15 +73,7 @@ async function measureReading(system: System, directory: string): Promise<Sample
 
 export const million: Part = {
   name: 'million',
-  rows: [
-    'load-million',
-    'memory-loaded',
-    'memory-peak',
-    'disk-loaded',
-    'open',
-    'memory-opened',
-    'memory-read',
-  ],
+  rows: ['load-million', 'memory-loaded', 'memory-peak', 'disk-loaded', 'open', 'memory-opened', 'memory-read'],
   run: async (context) => {
     const samples: Sample[] = [];
     for (const system of context.systems) {

@@ -14,19 +14,13 @@ import { inDirectory, type Part, type PartContext, preparedClusters } from './pa
 export async function untilCopied({ addresses }: RunningCluster): Promise<number> {
   const startedAt = performance.now();
   await until('all nodes have all documents', async () => {
-    const counts = addresses.map(({ host, port }) =>
-      countDocuments(`http://${host}:${port}/${groupDatabase}`),
-    );
+    const counts = addresses.map(({ host, port }) => countDocuments(`http://${host}:${port}/${groupDatabase}`));
     return new Set(await Promise.all(counts)).size === 1 || undefined;
   });
   return performance.now() - startedAt;
 }
 
-async function measure(
-  context: PartContext,
-  system: ClusterSystem,
-  cluster: RunningCluster,
-): Promise<Sample> {
+async function measure(context: PartContext, system: ClusterSystem, cluster: RunningCluster): Promise<Sample> {
   const { secondsPerMeasurement: secondsMax, warmUpSeconds } = context.settings;
   const isTercet = system.name === 'tercet';
   await warmUp(context, 'multi-leader', system, cluster);

@@ -57,10 +57,7 @@ export function preparedCouchdb({ describe, settings }: PartContext): readonly S
   }
 }
 
-export async function inDirectory<T>(
-  context: PartContext,
-  use: (directory: string) => Promise<T>,
-): Promise<T> {
+export async function inDirectory<T>(context: PartContext, use: (directory: string) => Promise<T>): Promise<T> {
   const directory = await mkdtemp(join(context.directory, 'node-'));
   try {
     return await use(directory);

@@ -50,10 +50,7 @@ async function tercetHost({ settings }: PartContext, directory: string): Promise
         }),
     ),
     ready: () =>
-      until(
-        'somebody leads',
-        async () => (await prepare(members, query)) && (!isRegion || regionLeader(members)),
-      ),
+      until('somebody leads', async () => (await prepare(members, query)) && (!isRegion || regionLeader(members))),
   };
 }
 
@@ -121,9 +118,7 @@ async function restart(host: Host, nodes: RunningNode[], databases: number, note
   note(`people-start${suffix}`, (answersMs - beganMs) / 1_000);
   if (writer === undefined) return;
   for (let number = 0; number < missedWrites; number += 1)
-    await until('a missed write is there', () =>
-      requestJson(`${node.url}${missed(number)}?consistency=eventual`),
-    );
+    await until('a missed write is there', () => requestJson(`${node.url}${missed(number)}?consistency=eventual`));
   note(`people-catch-up${suffix}`, (performance.now() - answersMs) / 1_000);
 }
 
@@ -176,17 +171,14 @@ export const people: Part = {
   run: async (context) => {
     const { peopleStrategy, rounds } = context.settings;
     const systems = [...context.systems.filter(({ name }) => name === 'tercet'), ...preparedCouchdb(context)];
-    context.describe(
-      `for many people, tercet as three nodes (${peopleStrategy}) and CouchDB as one with q=1`,
-    );
+    context.describe(`for many people, tercet as three nodes (${peopleStrategy}) and CouchDB as one with q=1`);
     const samples: Sample[] = [];
     for (let round = 1; round <= rounds; round++) {
       for (const system of systems) {
         const { name } = system;
         context.progress(`people: ${name}, round ${round} of ${rounds}`);
         await inDirectory(context, async (directory) => {
-          const host =
-            name === 'tercet' ? await tercetHost(context, directory) : couchdbHost(system, directory);
+          const host = name === 'tercet' ? await tercetHost(context, directory) : couchdbHost(system, directory);
           await measure(context, host, (row, value) => samples.push({ row, system: name, value }));
         }).catch((error: Error) => context.problem(`people, ${name}: ${error.message}`));
       }

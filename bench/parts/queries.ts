@@ -25,11 +25,7 @@ const validation = `function (doc, old, user) {
 async function measure({ settings }: PartContext, node: RunningNode, system: System): Promise<Sample[]> {
   const { indexedDocuments: documents } = settings;
   const url = `${node.url}/${database}`;
-  const rate = async (
-    kind: Load,
-    seconds = settings.secondsPerMeasurement,
-    warmUp = settings.warmUpSeconds,
-  ) => {
+  const rate = async (kind: Load, seconds = settings.secondsPerMeasurement, warmUp = settings.warmUpSeconds) => {
     const job = { address: node.address, database, load: kind, connections, firstIndex: 0 };
     const limits = { warmUpSeconds: warmUp, secondsMax: seconds, requestsMax: Number.MAX_SAFE_INTEGER };
     const { latenciesMs, requests, seconds: taken } = await load({ ...job, ...limits });

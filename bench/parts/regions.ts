@@ -8,13 +8,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { local, startAll, until } from '../clusters/cluster.ts';
 import { type Member, newMembers, prepare, programOf, tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
-import {
-  countDocuments,
-  createDatabase,
-  database,
-  loadDocuments,
-  requestJson,
-} from '../database-requests.ts';
+import { countDocuments, createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
 import { loadCluster } from '../processes.ts';
 import { regionRows } from '../region-rows.ts';
 import type { Sample } from '../rows.ts';
@@ -143,9 +137,7 @@ async function measure(context: PartContext, beside: System | undefined): Promis
     { row: 'region-put', system: 'tercet', value: inRegion },
     { row: 'region-put', system: 'single-leader', value: led },
     { row: 'region-put-cost', system: 'tercet', value: cost(inRegion, led) },
-    ...(beside
-      ? [{ row: 'region-copy', system: 'couchdb', value: await couchdbRate(context, beside) } as const]
-      : []),
+    ...(beside ? [{ row: 'region-copy', system: 'couchdb', value: await couchdbRate(context, beside) } as const] : []),
   ];
 }
 

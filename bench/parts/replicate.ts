@@ -1,12 +1,6 @@
 /** Two nodes, one full of documents; the other is asked to pull them all, once. */
 
-import {
-  countDocuments,
-  createDatabase,
-  database,
-  loadDocuments,
-  requestJson,
-} from '../database-requests.ts';
+import { countDocuments, createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
 import type { Sample } from '../rows.ts';
 import type { System } from '../systems.ts';
 import { inDirectory, type Part, type PartContext, whileRunning } from './part.ts';

@@ -32,11 +32,7 @@ const asAdmin = ({ url }: RunningNode, path: string, method?: string, body?: unk
   requestJson(url.replace('//', '//root:word@') + path, method, body);
 
 /** Sends the requests over several connections. Gives the microseconds that each one took. */
-async function sendAll(
-  node: RunningNode,
-  connections: number,
-  requests: Generator<string>,
-): Promise<number[]> {
+async function sendAll(node: RunningNode, connections: number, requests: Generator<string>): Promise<number[]> {
   const times: number[] = [];
   const sendSome = async () => {
     const connection = await HttpConnection.open(node.address);
@@ -89,8 +85,7 @@ async function compareLogins({ settings }: PartContext, node: RunningNode, note:
   // Round 0 warms the node up. The order within a round cancels a steady change of the machine's speed.
   for (let round = 0; round <= settings.rounds; round++) {
     const costs = { cookie: 0, token: 0 };
-    for (const login of ['cookie', 'token', 'token', 'cookie'] as const)
-      costs[login] += (await costOf(login)) / 2;
+    for (const login of ['cookie', 'token', 'token', 'cookie'] as const) costs[login] += (await costOf(login)) / 2;
     if (round === 0) continue;
     note('login-cookie', costs.cookie);
     note('login-token', costs.token);

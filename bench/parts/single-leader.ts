@@ -71,11 +71,7 @@ function sampleOf(row: ClusterRowId, system: 'tercet' | ClusterPeer, result: Loa
 }
 
 /** Tercet's value stands in every line that compares it, another system's in its own lines. */
-function samplesOf(
-  system: 'tercet' | ClusterPeer,
-  measurement: ClusterMeasurement,
-  result: LoadResult,
-): Sample[] {
+function samplesOf(system: 'tercet' | ClusterPeer, measurement: ClusterMeasurement, result: LoadResult): Sample[] {
   const peers: readonly ClusterPeer[] = system === 'tercet' ? clusterPeers : [system];
   return peers.flatMap((peer) => {
     const slow: ClusterRowId = `group-${measurement}-p99-${peer}`;

@@ -77,12 +77,7 @@ function connectionsOf(figure: Figure, { addresses, leader }: RunningCluster) {
   return { addresses: /(64|client)-leader$/.test(figure) ? [leader] : addresses, connections: 64 };
 }
 
-async function measureRate(
-  { settings }: PartContext,
-  cluster: Running,
-  turn: Turn,
-  round: number,
-): Promise<Sample[]> {
+async function measureRate({ settings }: PartContext, cluster: Running, turn: Turn, round: number): Promise<Sample[]> {
   const [figure, , library] = turn;
   const cpuBefore = cpuOf(cluster, wholeCpuMicroseconds);
   const { clientMicroseconds, latenciesMs, nextIndex, requests, seconds } = await loadCluster({
@@ -106,10 +101,7 @@ async function measureRate(
   });
 }
 
-async function* measureRates(
-  context: PartContext,
-  running: ReadonlyMap<Name, Running>,
-): AsyncIterable<Sample[]> {
+async function* measureRates(context: PartContext, running: ReadonlyMap<Name, Running>): AsyncIterable<Sample[]> {
   const { progress, settings } = context;
   const hasNpmClient = preparedClusters(context, [['etcd-npm', etcdByNpmClient]]).length > 0;
   const warming = { progress, settings: { ...settings, groupWarmUpSeconds: settings.turns.warmUpSeconds } };
@@ -131,10 +123,7 @@ async function* measureRates(
   }
 }
 
-async function* measureIdle(
-  context: PartContext,
-  running: ReadonlyMap<Name, Running>,
-): AsyncIterable<Sample[]> {
+async function* measureIdle(context: PartContext, running: ReadonlyMap<Name, Running>): AsyncIterable<Sample[]> {
   context.progress('idle');
   const clusters = [...running.values()];
   const watchedMs = 1_000 * context.settings.idleSeconds;

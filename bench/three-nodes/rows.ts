@@ -12,11 +12,7 @@ type Put =
   | 'client'
   | 'client-leader'
   | 'cold';
-export type Figure =
-  | `put-${Put}`
-  | `get-${'64' | '64-leader' | 'client'}`
-  | `gap-${'killed' | 'silent'}`
-  | 'idle';
+export type Figure = `put-${Put}` | `get-${'64' | '64-leader' | 'client'}` | `gap-${'killed' | 'silent'}` | 'idle';
 
 export type ThreeNodesRowId = `three-${Figure}-${Peer}`;
 
@@ -101,10 +97,7 @@ export const threeNodesRows: ReadonlyMap<ThreeNodesRowId, Comparison> = new Map(
     return (Object.keys(aims) as Peer[]).map((beside): [ThreeNodesRowId, Comparison] => {
       const atLeast = aims[beside];
       const aim = atLeast ? ({ target: { kind: 'times_peer', atLeast } } as const) : {};
-      return [
-        `three-${figure}-${beside}`,
-        { title: `three nodes: ${title}`, unit, figure, against, beside, ...aim },
-      ];
+      return [`three-${figure}-${beside}`, { title: `three nodes: ${title}`, unit, figure, against, beside, ...aim }];
     });
   }),
 );
@@ -114,11 +107,7 @@ export function rowsIn(unit: Unit): readonly ThreeNodesRowId[] {
 }
 
 /** A figure stands in every row that compares it. */
-export function samplesOf(
-  name: ClusterName,
-  figure: Figure,
-  found: Omit<Sample, 'row' | 'system'>,
-): Sample[] {
+export function samplesOf(name: ClusterName, figure: Figure, found: Omit<Sample, 'row' | 'system'>): Sample[] {
   return [...threeNodesRows].flatMap(([row, { against, beside, figure: own }]): Sample[] => {
     if (name === 'tercet' && own === figure) return [{ row, system: name, ...found }];
     const isBeside = name === (beside === 'warm' || beside === 'single-requests' ? 'tercet' : beside);

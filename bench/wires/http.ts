@@ -33,8 +33,7 @@ function sender(connection: HttpConnection) {
   return {
     request: async (request: string, wanted: 'success' | 'value' = 'success'): Promise<void> => {
       const { status, bodyBytes } = await connection.send(request);
-      if (status >= 300)
-        throw new Error(`${request.slice(0, request.indexOf('\r\n'))} was answered ${status}`);
+      if (status >= 300) throw new Error(`${request.slice(0, request.indexOf('\r\n'))} was answered ${status}`);
       if (wanted === 'value' && bodyBytes < valueBytesMin) throw new Error('a value is missing');
     },
     close: () => connection.close(),

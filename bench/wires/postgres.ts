@@ -46,10 +46,7 @@ export async function preparePostgres(address: Address): Promise<void> {
 
 async function connected(address: Address): Promise<AnsweringSocket> {
   const socket = await AnsweringSocket.open(address, endOfAnswer);
-  const body = Buffer.concat([
-    int32(protocolVersion),
-    ...['user', benchUser, 'database', benchDatabase, ''].map(text),
-  ]);
+  const body = Buffer.concat([int32(protocolVersion), ...['user', benchUser, 'database', benchDatabase, ''].map(text)]);
   await checked(socket, Buffer.concat([int32(body.length + 4), body]));
   return socket;
 }
@@ -63,11 +60,7 @@ async function checked(socket: AnsweringSocket, request: Buffer): Promise<Buffer
 function execution(statement: string, values: readonly string[]): Buffer {
   const bound = values.flatMap((value) => [int32(Buffer.byteLength(value)), Buffer.from(value)]);
   const bind = [text(''), text(statement), int16(0), int16(values.length), ...bound, int16(0)];
-  return Buffer.concat([
-    message('B', Buffer.concat(bind)),
-    message('E', Buffer.concat([text(''), int32(0)])),
-    sync,
-  ]);
+  return Buffer.concat([message('B', Buffer.concat(bind)), message('E', Buffer.concat([text(''), int32(0)])), sync]);
 }
 
 function parse(name: string, statement: string): Buffer {

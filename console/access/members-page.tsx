@@ -112,9 +112,7 @@ function Holders({ db, answer, onChange }: HoldersProps) {
               </th>
               <td>{words().rights[holder.right]}</td>
               <td>
-                <div class="row-actions">
-                  {mayChange(holder) && <ChangeRight {...form} holder={holder} />}
-                </div>
+                <div class="row-actions">{mayChange(holder) && <ChangeRight {...form} holder={holder} />}</div>
               </td>
             </tr>
           )

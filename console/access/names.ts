@@ -21,9 +21,7 @@ export async function roleNames(prefix: string, signal: AbortSignal): Promise<re
   const body = { selector: {}, fields: ['roles'], limit: suggestionsMax };
   const asking = { method: 'POST', isRead: true, body, signal } as const;
   const { docs } = await ask<{ docs: { roles?: string[] }[] }>('_users/_find', asking);
-  return [...new Set(docs.flatMap(({ roles = [] }) => roles))]
-    .filter((role) => role.startsWith(prefix))
-    .sort();
+  return [...new Set(docs.flatMap(({ roles = [] }) => roles))].filter((role) => role.startsWith(prefix)).sort();
 }
 
 /** The people of identity providers are named `label:subject`, and have no account here. */
@@ -32,10 +30,7 @@ export function isOfProvider(name: string): boolean {
 }
 
 /** Those of the names that no user has. */
-export async function namesWithoutUser(
-  names: readonly string[],
-  signal: AbortSignal,
-): Promise<readonly string[]> {
+export async function namesWithoutUser(names: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
   const keys = names.filter((name) => !isOfProvider(name)).map((name) => userIdPrefix + name);
   if (keys.length === 0) return [];
   const asking = { method: 'POST', isRead: true, body: { keys }, signal } as const;

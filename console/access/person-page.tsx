@@ -100,13 +100,7 @@ export function PersonPage({ name }: { readonly name: string }) {
 }
 
 /** Only the tokens of a provider's person have the roles, so the admin types them. */
-function Roles({
-  roles,
-  areTyped,
-}: {
-  readonly roles: readonly string[] | undefined;
-  readonly areTyped: boolean;
-}) {
+function Roles({ roles, areTyped }: { readonly roles: readonly string[] | undefined; readonly areTyped: boolean }) {
   const show = async (field: (name: string) => string) =>
     amendPlace({ roles: linesOf(field('roles'), roles).join('\n'), from: undefined });
   const hasAccount = roles !== undefined && !areTyped;
@@ -116,8 +110,7 @@ function Roles({
         <p class="quiet">{words().noAccount}</p>
       ) : (
         <p>
-          <span class="quiet">{areTyped ? words().typedRoles : words().roles}:</span>{' '}
-          {roles.join(', ') || '–'}
+          <span class="quiet">{areTyped ? words().typedRoles : words().roles}:</span> {roles.join(', ') || '–'}
         </p>
       )}
       {!hasAccount && (

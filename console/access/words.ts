@@ -23,8 +23,7 @@ export const words = dictionary({
     keepPassword: 'Empty keeps the present one',
     shortPassword: (count: number) => `A password of fewer than ${count} characters is easy to guess.`,
     unknownUser: 'No user has this name.',
-    unknownUsers: (names: string) =>
-      `No user is named ${names}. Whoever gets such a name later has the right.`,
+    unknownUsers: (names: string) => `No user is named ${names}. Whoever gets such a name later has the right.`,
     ownPassword: 'Change my password',
     nameLines: 'Users, one on each line',
     roleLines: 'Roles, one on each line',
@@ -147,8 +146,7 @@ export const words = dictionary({
     changing: (holder, db) => `${db}에서 ${holder} 권한 변경`,
     endsInvitations: '이 권한을 낮추거나 없애면 유효한 초대도 모두 철회됩니다.',
     makePrivate: '비공개로 전환',
-    makingPrivate:
-      '관리자만 이 데이터베이스를 열 수 있게 됩니다. 그 뒤에 다른 사람에게 권한을 줄 수 있습니다.',
+    makingPrivate: '관리자만 이 데이터베이스를 열 수 있게 됩니다. 그 뒤에 다른 사람에게 권한을 줄 수 있습니다.',
     invitations: '유효한 초대',
     noInvitations: '유효한 초대가 없습니다.',
     ends: '만료',
@@ -161,8 +159,7 @@ export const words = dictionary({
     show: '조회',
     database: '데이터베이스',
     findDatabase: '데이터베이스 이름 앞부분으로 찾기',
-    noDatabases:
-      '이 사용자에게 권한을 준 데이터베이스가 없습니다. 서버 관리자는 권한을 따로 받지 않아도 됩니다.',
+    noDatabases: '이 사용자에게 권한을 준 데이터베이스가 없습니다. 서버 관리자는 권한을 따로 받지 않아도 됩니다.',
     noAccount: '이 이름으로 등록된 사용자가 없습니다. ID 공급자가 준 역할은 토큰에만 들어 있습니다.',
     typeRoles: '역할 입력',
     typedRoles: '입력한 역할',

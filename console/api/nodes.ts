@@ -42,8 +42,7 @@ async function probe(node: string): Promise<string> {
   const signal = AbortSignal.timeout(probeMsMax);
   const answer = await fetch(`${node}_session`, { credentials: 'include', signal });
   const { userCtx } = await answer.json();
-  if (!answer.ok || userCtx.name !== person.peek()?.name)
-    throw new Error(`${node} does not know this login.`);
+  if (!answer.ok || userCtx.name !== person.peek()?.name) throw new Error(`${node} does not know this login.`);
   return node;
 }
 

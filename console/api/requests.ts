@@ -70,11 +70,7 @@ export async function request(path: string, asking: Asking = {}): Promise<Respon
     answer = await fromAnyNode(path, asking);
   if (answer.ok) return answer;
   const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
-  throw new Refusal(
-    answer.status,
-    reason ?? error ?? `${answer.status} ${answer.statusText}`,
-    answer.headers,
-  );
+  throw new Refusal(answer.status, reason ?? error ?? `${answer.status} ${answer.statusText}`, answer.headers);
 }
 
 async function fromAnyNode(path: string, asking: Asking): Promise<Response> {

@@ -105,8 +105,7 @@ export function Adding({ frame, now, tell }: FormProps) {
       <Field label={words().name} name="name" required />
       <Field label={words().url} name="url" placeholder="http://10.0.0.4:5984" required />
       <label class="check">
-        <input type="checkbox" checked={isWitness} onChange={() => setWitness(!isWitness)} />{' '}
-        {words().witness}
+        <input type="checkbox" checked={isWitness} onChange={() => setWitness(!isWitness)} /> {words().witness}
       </label>
       <p aria-live="polite">{isWitness ? newVoteText(now, partner) : words().learner}</p>
     </FormDialog>

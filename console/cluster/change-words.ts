@@ -22,20 +22,17 @@ export const words = dictionary({
       unreadable_briefly: 'Unreadable for some seconds',
     },
     nothing: 'nothing',
-    forcing:
-      'Only for nodes that are gone for good. If they run behind a broken link, both sides will take writes.',
+    forcing: 'Only for nodes that are gone for good. If they run behind a broken link, both sides will take writes.',
     repeat: 'Type the name of the node',
     otherName: 'That is not the name of this node.',
     notElected: 'The node was not elected. See who leads, and try again.',
     leads: (node: string) => `${node} took the lead.`,
-    quorum: (voters: number, needed: number) =>
-      `Voters afterwards: ${voters}, of which a write needs ${needed}.`,
+    quorum: (voters: number, needed: number) => `Voters afterwards: ${voters}, of which a write needs ${needed}.`,
     noSpare: 'No further voter may fail then.',
     handsOver: 'The node hands the lead to another one first.',
     skipChecks: 'Give up data that only this node has',
     removed: (node: string) => `${node} was removed. Stop it, and take it out of --peers of the others.`,
-    startFirst:
-      'First start the new node with an empty directory, and with the admin and secret of the others:',
+    startFirst: 'First start the new node with an empty directory, and with the admin and secret of the others:',
     name: 'Name',
     url: 'Address',
     learner: 'It joins as a learner, which gets all data and changes no majority.',
@@ -43,8 +40,7 @@ export const words = dictionary({
     added: (node: string) => `${node} was added.`,
     together: (partner: string) =>
       `${partner} gets its vote in the same change, because two voters would need each other.`,
-    givesWay: (nodes: string) =>
-      `No answer comes from ${nodes}. A silent voter may lose its vote in this change.`,
+    givesWay: (nodes: string) => `No answer comes from ${nodes}. A silent voter may lose its vote in this change.`,
     votes: (node: string) => `${node} got a vote.`,
   },
   ko: {
@@ -62,8 +58,7 @@ export const words = dictionary({
       unreadable_briefly: '몇 초 동안 읽을 수 없음',
     },
     nothing: '없음',
-    forcing:
-      '다른 노드를 되살릴 수 없을 때만 쓰세요. 연결만 끊긴 채 살아 있다면 양쪽이 모두 쓰기를 받게 됩니다.',
+    forcing: '다른 노드를 되살릴 수 없을 때만 쓰세요. 연결만 끊긴 채 살아 있다면 양쪽이 모두 쓰기를 받게 됩니다.',
     repeat: '확인을 위해 노드 이름을 입력하세요',
     otherName: '노드 이름과 다릅니다.',
     notElected: '선출되지 않았습니다. 누가 리더인지 확인한 뒤 다시 시도하세요.',
@@ -79,10 +74,8 @@ export const words = dictionary({
     learner: '러너로 합류합니다. 러너는 모든 데이터를 받지만 과반에는 영향을 주지 않습니다.',
     witness: '위트니스로 추가: 바로 투표하고 문서는 보관하지 않습니다',
     added: (node) => `${node} 노드를 추가했습니다.`,
-    together: (partner) =>
-      `투표 노드가 둘이면 하나도 멈출 수 없으므로 ${partner} 노드도 함께 투표권을 받습니다.`,
-    givesWay: (nodes) =>
-      `${nodes} 노드가 응답하지 않습니다. 응답 없는 노드는 이번 변경에서 투표권을 잃을 수 있습니다.`,
+    together: (partner) => `투표 노드가 둘이면 하나도 멈출 수 없으므로 ${partner} 노드도 함께 투표권을 받습니다.`,
+    givesWay: (nodes) => `${nodes} 노드가 응답하지 않습니다. 응답 없는 노드는 이번 변경에서 투표권을 잃을 수 있습니다.`,
     votes: (node) => `${node} 노드에 투표권을 주었습니다.`,
   },
 });

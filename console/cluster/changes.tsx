@@ -27,13 +27,7 @@ export function changesFor(
   return changes;
 }
 
-export function ChangeButton({
-  wish,
-  onWish,
-}: {
-  readonly wish: Wish;
-  readonly onWish: (wish: Wish) => void;
-}) {
+export function ChangeButton({ wish, onWish }: { readonly wish: Wish; readonly onWish: (wish: Wish) => void }) {
   return (
     <button type="button" aria-label={titleOf(wish)} onClick={() => onWish(wish)}>
       {words().verbs[wish.change]}
@@ -50,8 +44,7 @@ interface ChangeDialogProps extends Wish {
 export function ChangeDialog({ change, node, now, onClose, onDone }: ChangeDialogProps) {
   const Form = forms[change];
   const frame = { title: titleOf({ change, node }), verb: words().verbs[change], onClose };
-  const tell = (outcome: string, warning = '') =>
-    onDone(`${exactTime(clusterNow())} · ${outcome} ${warning}`);
+  const tell = (outcome: string, warning = '') => onDone(`${exactTime(clusterNow())} · ${outcome} ${warning}`);
   return <Form node={node} now={now} frame={frame} tell={tell} />;
 }
 

@@ -27,9 +27,7 @@ export function ClusterPage() {
       <div class="heading">
         <h1>{words().cluster}</h1>
         <small class="cluster-seen">{words().seenFrom(now.asked.name, exactTime(clusterNow()))}</small>
-        {!failure.value && now.group.leader && (
-          <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />
-        )}
+        {!failure.value && now.group.leader && <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />}
       </div>
       <p class={outcome ? 'note' : 'unseen'} role="status">
         {outcome}
@@ -69,8 +67,7 @@ function Figures({ now: { answering, catalog, group, view } }: { readonly now: S
   const figures = {
     voters: (
       <span class={group.missing.length === 0 ? '' : group.spare < 0 ? 'bad' : 'warn'}>
-        {voters - group.missing.length} / {voters}{' '}
-        <small>{words().needed(majorityOf(Math.max(1, voters)))}</small>
+        {voters - group.missing.length} / {voters} <small>{words().needed(majorityOf(Math.max(1, voters)))}</small>
       </span>
     ),
     committed: shownCount(view.commit),
@@ -95,7 +92,6 @@ function nodesByRegion({ view }: Situation): ReadonlyMap<string | null, readonly
     .filter((name) => listed.every((node) => node.name !== name))
     .map((name) => ({ name, url: null, region: null, answers: false }));
   const regions = new Map<string | null, readonly OverviewNode[]>();
-  for (const node of [...listed, ...behind])
-    regions.set(node.region, [...(regions.get(node.region) ?? []), node]);
+  for (const node of [...listed, ...behind]) regions.set(node.region, [...(regions.get(node.region) ?? []), node]);
   return regions;
 }

@@ -21,12 +21,7 @@ export function EpochLines({ now: { group, regions, view } }: { readonly now: Si
         leader={group.leader}
       />
       {regions.map(({ leader, name }) => (
-        <EpochLine
-          key={name}
-          label={words().region(name)}
-          epochs={epochsOf(events.value, name)}
-          leader={leader}
-        />
+        <EpochLine key={name} label={words().region(name)} epochs={epochsOf(events.value, name)} leader={leader} />
       ))}
     </section>
   );
@@ -66,19 +61,12 @@ function EpochLine({ label, epochs, leader }: EpochLineProps) {
 }
 
 /** The width grows with the logarithm of the time, so an epoch of a second stays visible beside one of a month. */
-function Rule({
-  epoch: { from, leader, term },
-  end,
-}: {
-  readonly epoch: Epoch;
-  readonly end: number | undefined;
-}) {
+function Rule({ epoch: { from, leader, term }, end }: { readonly epoch: Epoch; readonly end: number | undefined }) {
   const lengthMs = from && end ? Math.max(0, end - from) : undefined;
   return (
     <li class={epochClass(term)} style={{ flexGrow: 1 + Math.log2(1 + (lengthMs ?? 0) / 1_000) }}>
       <p>
-        <span aria-hidden="true">{roleSymbol('leader')}</span> <strong>{leader}</strong> ·{' '}
-        {words().epoch(term)}
+        <span aria-hidden="true">{roleSymbol('leader')}</span> <strong>{leader}</strong> · {words().epoch(term)}
       </p>
       <small>
         {from === undefined ? words().earlier : exactTime(from)}

@@ -21,8 +21,7 @@ const words = dictionary({
     link: (peer: string, isUp: boolean) => `The link to ${peer} is ${isUp ? 'back' : 'lost'}`,
     disk: (trouble: string | null): string =>
       trouble ? `The disk takes no writes (${trouble})` : 'The disk works again',
-    replication: (failing: number): string =>
-      failing ? `Failing replications: ${failing}` : 'No replication fails',
+    replication: (failing: number): string => (failing ? `Failing replications: ${failing}` : 'No replication fails'),
     conflict: (database: string, isOpen: boolean) => `${database} has ${isOpen ? '' : 'no more '}conflicts`,
   },
   ko: {

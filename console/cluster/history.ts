@@ -8,10 +8,7 @@ export const eventsPerNodeMax = 1_000;
 const togetherMs = 5_000;
 
 /** Each node has a limit of its own. Otherwise the page would forget the events of a quiet node, and ask for them for ever. */
-export function withEvents(
-  known: readonly ClusterEvent[],
-  news: readonly ClusterEvent[],
-): readonly ClusterEvent[] {
+export function withEvents(known: readonly ClusterEvent[], news: readonly ClusterEvent[]): readonly ClusterEvent[] {
   const ofNode = new Map<string, ClusterEvent[]>();
   for (const event of [...known, ...news].sort(byTime)) {
     if (!ofNode.has(event.node)) ofNode.set(event.node, []);
@@ -72,8 +69,7 @@ export function incidentsOf(events: readonly ClusterEvent[]): readonly Incident[
     const before = stateOf.get(subject);
     stateOf.set(subject, meaning);
     // A node that starts links to each of the others, and has no leader yet.
-    const isStart =
-      before === undefined && (('up' in event && event.up) || ('leader' in event && !event.leader));
+    const isStart = before === undefined && (('up' in event && event.up) || ('leader' in event && !event.leader));
     if (before === meaning || isStart) continue;
     const last = lastOf.get(meaning);
     if (last !== undefined && belongsTo(event, last)) last.nodes.add(event.node);

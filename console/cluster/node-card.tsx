@@ -45,8 +45,7 @@ export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (
       {!failure.value && <Figures node={node} now={now} />}
       <footer>
         <small>
-          {url && <a href={`${url}/_console/`}>{new URL(url).host}</a>}{' '}
-          {cluster?.version && `· ${cluster.version}`}
+          {url && <a href={`${url}/_console/`}>{new URL(url).host}</a>} {cluster?.version && `· ${cluster.version}`}
         </small>
         {!failure.value &&
           changesFor(node, now).map((change) => (
@@ -81,20 +80,13 @@ function Figures(props: NodeProps) {
         ))}
       </dl>
       {room && (
-        <progress
-          aria-label={words().diskUsed}
-          max={room.size_bytes}
-          value={room.size_bytes - room.free_bytes}
-        />
+        <progress aria-label={words().diskUsed} max={room.size_bytes} value={room.size_bytes - room.free_bytes} />
       )}
     </div>
   );
 }
 
-function rowsOf({
-  node: { cluster, health, last_heard_ms: silentMs, name },
-  now,
-}: NodeProps): readonly Row[] {
+function rowsOf({ node: { cluster, health, last_heard_ms: silentMs, name }, now }: NodeProps): readonly Row[] {
   const text = words();
   const { lag_entries: entries, lag_ms: lagMs } = now.view.nodes.findLast((each) => each.name === name) ?? {};
   const lag = entries ? `${text.entries(shownCount(entries))} · ${shownSpan(lagMs ?? 0)}` : text.noLag;
@@ -107,17 +99,12 @@ function rowsOf({
   rows.push(...(cluster?.links ?? []).map(linkRow));
   if (health) rows.push([text.hints, shownCount(health.hints)]);
   if (cluster?.disk) rows.push([text.disk, text.noWrites, true]);
-  else if (health?.room)
-    rows.push([text.disk, text.free(shownBytes(health.room.free_bytes)), isLow(health.room)]);
+  else if (health?.room) rows.push([text.disk, text.free(shownBytes(health.room.free_bytes)), isLow(health.room)]);
   return rows;
 }
 
 function linkRow({ changes_pending: pending, error, from, lag_ms: lagMs = 0 }: ShownLink): Row {
   const text = words();
   if (pending === null || error) return [text.from(from), error ? text.states.silent : '–', Boolean(error)];
-  return [
-    text.from(from),
-    pending === 0 ? text.current : text.waiting(shownCount(pending)),
-    lagMs > lagMsMax,
-  ];
+  return [text.from(from), pending === 0 ? text.current : text.waiting(shownCount(pending)), lagMs > lagMsMax];
 }

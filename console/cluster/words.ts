@@ -57,8 +57,7 @@ export const words = dictionary({
     signedOut: '로그인이 만료되었습니다.',
     signIn: '로그인',
     noOverview: '노드가 클러스터 현황을 알려 주지 않습니다.',
-    lost: (node, since) =>
-      `${node} 노드가 ${since}부터 응답하지 않고, 이 페이지에서 닿는 다른 노드도 없습니다.`,
+    lost: (node, since) => `${node} 노드가 ${since}부터 응답하지 않고, 이 페이지에서 닿는 다른 노드도 없습니다.`,
     consoleOf: (node) => `${node} 콘솔 열기`,
     replicationsOf: (node) => `${node}의 복제 작업 보기`,
     cluster: '클러스터',

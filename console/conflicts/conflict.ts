@@ -5,14 +5,7 @@ import { type Difference, differences } from '../../src/document/merge/differenc
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import type { Authored } from '../documents/revision-name.tsx';
-import {
-  type Address,
-  attachmentPath,
-  contentOf,
-  documentText,
-  readStored,
-  type Stored,
-} from '../documents/stored.ts';
+import { type Address, attachmentPath, contentOf, documentText, readStored, type Stored } from '../documents/stored.ts';
 import { applyChanges, isClash } from './proposal.ts';
 
 interface Explanation {
@@ -36,9 +29,7 @@ export async function readConflict({ db, id }: Address): Promise<Conflict> {
   const read = (rev: string) => readStored({ db, id }, rev);
   const [base, ...sides] = await Promise.all([
     told.ancestor?.available ? read(told.ancestor.rev) : undefined,
-    ...told.sides
-      .filter((side) => !side.too_long)
-      .map(async (side) => ({ ...side, ...(await read(side.rev)) })),
+    ...told.sides.filter((side) => !side.too_long).map(async (side) => ({ ...side, ...(await read(side.rev)) })),
   ]);
   const unnamed = told.side_count === undefined ? [] : sides[0]!.conflicts;
   const found = differences(contentOf(base), sides.map(contentOf));
@@ -63,11 +54,7 @@ export type Decision = { readonly keep: string } | { readonly text: string };
  * @param seen the leaves that the person knows. The node refuses when there are others
  * @returns the new revision
  */
-export async function settle(
-  conflict: Conflict,
-  decision: Decision,
-  seen: readonly string[],
-): Promise<string> {
+export async function settle(conflict: Conflict, decision: Decision, seen: readonly string[]): Promise<string> {
   const { db, id } = conflict;
   const body =
     'keep' in decision

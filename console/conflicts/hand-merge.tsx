@@ -40,11 +40,7 @@ export function HandMerge({ conflict, onMerge }: HandMergeProps) {
   return (
     <section class="card">
       <h3>{words().byHand}</h3>
-      {start.base === base ? (
-        <p class="quiet">{words().proposal}</p>
-      ) : (
-        <p class="note warn">{words().staleDraft}</p>
-      )}
+      {start.base === base ? <p class="quiet">{words().proposal}</p> : <p class="note warn">{words().staleDraft}</p>}
       <Editor start={start} onChange={type} onSave={save} />
       <Problem of={action} />
       <p class="row">

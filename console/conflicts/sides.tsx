@@ -16,9 +16,7 @@ export function Sides({ conflict: { base, sides, differences, revisions }, curre
   return (
     <>
       {base === undefined && <p class="note">{words().noBase}</p>}
-      {revisions.length > sides.length && (
-        <p class="note warn">{words().hidden(revisions.length - sides.length)}</p>
-      )}
+      {revisions.length > sides.length && <p class="note warn">{words().hidden(revisions.length - sides.length)}</p>}
       <div class="sides">
         {base && (
           <section class="card base" aria-label={words().base}>
@@ -28,9 +26,7 @@ export function Sides({ conflict: { base, sides, differences, revisions }, curre
               </h3>
               <small>{words().baseIs}</small>
             </header>
-            <ChangedFields
-              fields={differences.map(({ path, before }) => ({ path, before, after: before }))}
-            />
+            <ChangedFields fields={differences.map(({ path, before }) => ({ path, before, after: before }))} />
           </section>
         )}
         {sides.map((side, at) => (

@@ -3,8 +3,7 @@ import { dictionary } from '../../examples/shared/language.ts';
 export const words = dictionary({
   en: {
     conflicts: 'Conflicts',
-    about:
-      'A conflict comes about when two places edit the same revision. Both edits stay until somebody decides.',
+    about: 'A conflict comes about when two places edit the same revision. Both edits stay until somebody decides.',
     searched: (count: string) => `Databases searched: ${count}`,
     again: 'Search again',
     none: 'No conflicts.',
@@ -27,11 +26,9 @@ export const words = dictionary({
     noConflict: 'This document has no conflict.',
     open: 'Open the document',
     others: 'Other conflicts',
-    changed:
-      'Somebody changed the document meanwhile, so nothing was written. The page now shows its present state.',
+    changed: 'Somebody changed the document meanwhile, so nothing was written. The page now shows its present state.',
     staleDraft: 'The sides have changed since you began this text. Check it against them.',
-    hidden: (count: number) =>
-      `Further sides, too many or too large to show: ${count}. Resolving ends them too.`,
+    hidden: (count: number) => `Further sides, too many or too large to show: ${count}. Resolving ends them too.`,
   },
   ko: {
     conflicts: '충돌',
@@ -48,8 +45,7 @@ export const words = dictionary({
     keep: (number) => `버전 ${number} 남기기`,
     wins: '지금 보이는 버전',
     byHand: '직접 병합',
-    proposal:
-      '첨부 파일을 포함해 모든 버전의 변경을 합쳤습니다. 변경이 겹치는 곳은 앞 번호 버전을 따랐습니다.',
+    proposal: '첨부 파일을 포함해 모든 버전의 변경을 합쳤습니다. 변경이 겹치는 곳은 앞 번호 버전을 따랐습니다.',
     saveMerge: '이 내용으로 해결',
     discard: '편집 취소',
     settled: '해결했습니다. 모든 노드에서 리비전 하나로 합쳐집니다.',
@@ -60,7 +56,6 @@ export const words = dictionary({
     others: '다른 충돌 보기',
     changed: '그사이 문서가 바뀌어 아무것도 저장하지 않았습니다. 현재 상태를 다시 불러왔습니다.',
     staleDraft: '편집을 시작한 뒤 버전이 바뀌었습니다. 빠진 내용이 없는지 확인하세요.',
-    hidden: (count) =>
-      `너무 많거나 커서 표시하지 못한 버전이 ${count}개 있습니다. 해결하면 이 버전들도 함께 닫힙니다.`,
+    hidden: (count) => `너무 많거나 커서 표시하지 못한 버전이 ${count}개 있습니다. 해결하면 이 버전들도 함께 닫힙니다.`,
   },
 });

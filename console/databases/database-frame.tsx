@@ -12,13 +12,7 @@ import { Owner, Strategy } from './database-table.tsx';
 import { readInfo } from './infos.ts';
 import { words } from './words.ts';
 
-export function DatabaseFrame({
-  db,
-  children,
-}: {
-  readonly db: string;
-  readonly children: ComponentChildren;
-}) {
+export function DatabaseFrame({ db, children }: { readonly db: string; readonly children: ComponentChildren }) {
   const { page } = place.value;
   const answer = useAnswer((signal) => readInfo(db, signal), [db, page], refreshMs);
   const { value: info, error } = answer;

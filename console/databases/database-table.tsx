@@ -60,24 +60,15 @@ export function Owner({ name }: { readonly name: string | undefined }) {
   );
 }
 
-export function Strategy({
-  db,
-  replication,
-}: {
-  readonly db: string;
-  readonly replication: Replication | undefined;
-}) {
+export function Strategy({ db, replication }: { readonly db: string; readonly replication: Replication | undefined }) {
   // During an upgrade each node has a `_replicator` of its own, which is not replicated.
-  if (replication === undefined || (db === '_replicator' && replication.strategy !== 'single-leader'))
-    return null;
+  if (replication === undefined || (db === '_replicator' && replication.strategy !== 'single-leader')) return null;
   const { strategy, ack, resolver, n, r, w } = replication;
   return (
     <span>
       <span class={`badge ${strategy}`}>{words().strategies[strategy]}</span>{' '}
       <small>
-        {n === undefined
-          ? (ack ?? words().resolvers[resolver ?? ''] ?? resolver)
-          : `N ${n} · R ${r} · W ${w}`}
+        {n === undefined ? (ack ?? words().resolvers[resolver ?? ''] ?? resolver) : `N ${n} · R ${r} · W ${w}`}
       </small>
     </span>
   );

@@ -38,10 +38,7 @@ function DatabaseByName() {
     <>
       <h1>{words().databases}</h1>
       <p>{words().byName}</p>
-      <form
-        class="inline"
-        onSubmit={(event) => go(linkTo('documents', { db: submitted(event)('db').trim() }))}
-      >
+      <form class="inline" onSubmit={(event) => go(linkTo('documents', { db: submitted(event)('db').trim() }))}>
         <Field label={words().name} name="db" required />
         <button type="submit" class="main">
           {words().open}

@@ -79,10 +79,7 @@ const words = dictionary({
       merge: ['필드 단위로 병합', uncopied.ko],
       text: ['필드 단위로, "text"는 글자 단위로 병합', uncopied.ko],
       last: ['나중 것만 남기기', uncopied.ko],
-      quorum: [
-        '복제본 과반수',
-        '쓰기를 확인한 디스크(복제본이 셋이면 둘)를 모두 잃으면 최근 쓰기를 잃습니다.',
-      ],
+      quorum: ['복제본 과반수', '쓰기를 확인한 디스크(복제본이 셋이면 둘)를 모두 잃으면 최근 쓰기를 잃습니다.'],
       one: [
         '복제본 하나 (R = W = 1)',
         '디스크 하나만 잃어도 최근 쓰기를 잃을 수 있습니다. 오래된 값을 읽을 수도 있습니다.',
@@ -99,8 +96,7 @@ function choicesOf(strategy: Strategy): readonly Choice[] {
 
 /** For a database with leaders. */
 export function riskOf({ strategy, ack, resolver }: Replication): string {
-  const isChosen = (choice: Replication) =>
-    ack === undefined ? choice.resolver === resolver : choice.ack === ack;
+  const isChosen = (choice: Replication) => (ack === undefined ? choice.resolver === resolver : choice.ack === ack);
   const choice = choicesOf(strategy).find((each) => isChosen(choices[each]));
   return choice === undefined ? '' : words().choices[choice][1]!;
 }

@@ -12,11 +12,7 @@ interface Caption {
 
 const lettersMax = 32;
 
-export function placeCaptions(
-  plane: Plane,
-  captions: readonly Caption[],
-  taken: readonly Box[],
-): (Caption & Box)[] {
+export function placeCaptions(plane: Plane, captions: readonly Caption[], taken: readonly Box[]): (Caption & Box)[] {
   const placed: (Caption & Box)[] = [];
   // Words keep off the names of the lanes.
   const leftMin = plane.isDown ? 0 : plane.timeStart - 8;
@@ -62,9 +58,7 @@ export function eventCaption(plane: Plane, event: Arrow | Mark): Caption {
     const shifts = !plane.isDown && y > plane.height / 2 ? [14, -14] : [-14, 14];
     return {
       ...caption,
-      places: [before, 2 * x - before].flatMap((middle) =>
-        shifts.map((shift) => ({ x: middle, y: y + shift })),
-      ),
+      places: [before, 2 * x - before].flatMap((middle) => shifts.map((shift) => ({ x: middle, y: y + shift }))),
     };
   }
   const [from, to] = [plane.point(event.from, event.at), plane.point(event.to, event.endsAt)];

@@ -36,10 +36,7 @@ export function planeOf(chart: Chart, scale: Scale, room: { width: number; laneG
   const space = isDown ? { start: 52, length: width - 56 } : { start: 0, length: count * room.laneGap + 22 };
   const margin = isDown ? 0 : 11;
   const lanes = new Map(
-    chart.lanes.map(({ name }, index) => [
-      name,
-      margin + ((index + 0.5) / count) * (space.length - 2 * margin),
-    ]),
+    chart.lanes.map(({ name }, index) => [name, margin + ((index + 0.5) / count) * (space.length - 2 * margin)]),
   );
   const along = (at: number) => time.start + scale.shareOf(at) * time.length;
   return {

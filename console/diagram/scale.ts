@@ -24,9 +24,7 @@ export function linearScale({ from, to }: Pick<Chart, 'from' | 'to'>): Scale {
 }
 
 export function foldedScale({ arrows, marks, from, to }: Chart): Scale {
-  const flights = arrows.filter(
-    ({ weight, at, endsAt }) => weight !== 'quiet' && endsAt > Math.max(at, from),
-  );
+  const flights = arrows.filter(({ weight, at, endsAt }) => weight !== 'quiet' && endsAt > Math.max(at, from));
   if (flights.length === 0 || to <= from) return linearScale({ from, to });
   const moments = [
     ...flights.flatMap(({ at, endsAt }) => [at, endsAt]),

@@ -56,15 +56,7 @@ export function BandShape({ plane, band, layer }: { plane: Plane; band: Band; la
   );
 }
 
-export function EventShape({
-  plane,
-  event,
-  isCause,
-}: {
-  plane: Plane;
-  event: Arrow | Mark;
-  isCause: boolean;
-}) {
+export function EventShape({ plane, event, isCause }: { plane: Plane; event: Arrow | Mark; isCause: boolean }) {
   return (
     <g class={`st-event st-${event.weight ?? 'plain'} ${isCause ? 'st-cause' : ''}`} data-event={event.id}>
       <title>{event.label}</title>

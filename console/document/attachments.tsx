@@ -42,11 +42,7 @@ export function Attachments({ open }: { readonly open: OpenDocument }) {
     <section class="card">
       <div class="heading">
         <h3>{words().attachments}</h3>
-        <button
-          type="button"
-          aria-busy={action.isBusy}
-          onClick={() => action.isBusy || chooser.current?.click()}
-        >
+        <button type="button" aria-busy={action.isBusy} onClick={() => action.isBusy || chooser.current?.click()}>
           <Paperclip aria-hidden="true" /> {action.isBusy ? words().sending : words().attach}
         </button>
         <input type="file" multiple hidden ref={chooser} onChange={() => action.run(send)} />

@@ -39,13 +39,7 @@ export function BodyEditor({ open }: { readonly open: OpenDocument }) {
             {words().discard}
           </button>
         )}
-        <button
-          type="button"
-          class="main"
-          title="Ctrl+S"
-          aria-disabled={!draft || open.isOvertaken}
-          onClick={save}
-        >
+        <button type="button" class="main" title="Ctrl+S" aria-disabled={!draft || open.isOvertaken} onClick={save}>
           {words().save}
         </button>
         {!isDeleted && (

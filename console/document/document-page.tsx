@@ -52,13 +52,7 @@ function Opened({ open }: { readonly open: OpenDocument }) {
       <div class="document">
         <div>
           {compared && history && (
-            <Comparison
-              db={db}
-              id={id}
-              rev={compared}
-              history={history}
-              onCopy={(body) => open.replace(body)}
-            />
+            <Comparison db={db} id={id} rev={compared} history={history} onCopy={(body) => open.replace(body)} />
           )}
           <section class="card" hidden={compared !== undefined}>
             <BodyEditor open={open} />

@@ -86,10 +86,7 @@ export class OpenDocument {
   async #writeDraft(): Promise<void> {
     const [sent, over] = [this.draft.value, this.stored.value];
     if (sent === undefined || this.isOvertaken) return;
-    const written = await writeStored(
-      { ...over, rev: over.isDeleted ? undefined : over.rev },
-      String(sent.text),
-    );
+    const written = await writeStored({ ...over, rev: over.isDeleted ? undefined : over.rev }, String(sent.text));
     const stored = await readStored(over, written.rev);
     batch(() => {
       this.stored.value = stored;

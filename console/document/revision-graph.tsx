@@ -62,10 +62,7 @@ function Row({ revision, winner }: { readonly revision: ListedRevision; readonly
   const standing = standingOf(revision, winner);
   return (
     <li>
-      <a
-        href={available ? linkWith({ rev, with: undefined }) : undefined}
-        aria-current={rev === place.value.query.rev}
-      >
+      <a href={available ? linkWith({ rev, with: undefined }) : undefined} aria-current={rev === place.value.query.rev}>
         <span>
           <RevisionName rev={rev} />{' '}
           {standing !== 'earlier' && <span class={`badge ${tones[standing]}`}>{words()[standing]}</span>}{' '}

@@ -49,9 +49,7 @@ export async function readBeginnings(
 function documentsIn(lines: readonly string[]): readonly JsonObject[] {
   return lines
     .filter((line) => line.startsWith('{"_id"'))
-    .map((line) =>
-      readObject(objectText(membersOf(line.slice(0, beginningCharactersMax).replace(/,$/, '')))),
-    );
+    .map((line) => readObject(objectText(membersOf(line.slice(0, beginningCharactersMax).replace(/,$/, '')))));
 }
 
 async function linesUntilLong(answer: Response): Promise<{ lines: readonly string[]; isCut: boolean }> {

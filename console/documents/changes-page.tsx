@@ -31,10 +31,7 @@ export function ChangesPage({ db }: { readonly db: string }) {
       <div class="heading">
         <p class="quiet">{words().watching}</p>
         <label class="check">
-          <input
-            type="checkbox"
-            onChange={(event) => hold(event.currentTarget.checked ? answer : undefined)}
-          />{' '}
+          <input type="checkbox" onChange={(event) => hold(event.currentTarget.checked ? answer : undefined)} />{' '}
           {words().hold}
         </label>
       </div>

@@ -7,13 +7,9 @@ test('each field that is offered leads to a value of the document', () => {
   const name = fc.string({ unit: fc.constantFrom('a', '.', '\\', '$', '_', ',', '가'), maxLength: 3 });
   const object = (value: fc.Arbitrary<unknown>) => fc.dictionary(name, value, { maxKeys: 4 });
   fc.assert(
-    fc.property(
-      object(fc.oneof(fc.integer(), object(fc.oneof(fc.integer(), object(fc.integer()))))),
-      (document) => {
-        for (const field of fieldsOf([document]))
-          expect(valueAt(document, parseFieldPath(field)), field).toBeDefined();
-      },
-    ),
+    fc.property(object(fc.oneof(fc.integer(), object(fc.oneof(fc.integer(), object(fc.integer()))))), (document) => {
+      for (const field of fieldsOf([document])) expect(valueAt(document, parseFieldPath(field)), field).toBeDefined();
+    }),
     { numRuns: 1_000 },
   );
 });

@@ -48,9 +48,6 @@ export function fieldsAskedBy(selector: unknown, above = ''): readonly string[] 
 
 /** @param asked these fields always have a column, because they show why a document was found */
 export function columnsOf(present: readonly string[], asked: readonly string[]): readonly string[] {
-  const chosen = [...new Set([...asked.filter((field) => present.includes(field)), ...present])].slice(
-    0,
-    columnsMax,
-  );
+  const chosen = [...new Set([...asked.filter((field) => present.includes(field)), ...present])].slice(0, columnsMax);
   return present.filter((field) => chosen.includes(field));
 }

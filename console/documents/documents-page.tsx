@@ -45,11 +45,7 @@ export function DocumentsPage({ db }: { readonly db: string }) {
     sort: sort ? { field: sort, direction: direction === 'desc' ? 'desc' : 'asc' } : undefined,
   };
   // A query may read the whole database, so only a person starts it.
-  const answer = useAnswer(
-    (signal) => findWithPlan(search, signal),
-    [search],
-    isQuery(search) ? undefined : refreshMs,
-  );
+  const answer = useAnswer((signal) => findWithPlan(search, signal), [search], isQuery(search) ? undefined : refreshMs);
   const { found, plan } = answer.value ?? {};
   const shown = found?.fields ?? [];
   const sample = useAnswer((signal) => sampleFields(db, signal), [db, found?.rows.length === 0]);
@@ -76,9 +72,7 @@ export function DocumentsPage({ db }: { readonly db: string }) {
     <>
       <div class="heading">
         <PrefixField label={words().prefix} />
-        {selection.ticked.length > 0 && (
-          <DeleteTicked db={db} rows={selection.ticked} onDone={noteDeletion} />
-        )}
+        {selection.ticked.length > 0 && <DeleteTicked db={db} rows={selection.ticked} onDone={noteDeletion} />}
         <button type="button" onClick={() => go(linkTo('import', { db }))}>
           {fileWords().start}
         </button>
@@ -93,24 +87,11 @@ export function DocumentsPage({ db }: { readonly db: string }) {
           {words().add}
         </button>
       </div>
-      <QueryForm
-        db={db}
-        form={form}
-        selector={selector}
-        fields={fields}
-        known={known}
-        onFind={answer.reload}
-      />
+      <QueryForm db={db} form={form} selector={selector} fields={fields} known={known} onFind={answer.reload} />
       <Problem of={{ error: refusal }} />
       {answer.error === undefined && <Problem of={sample} />}
       {plan && (
-        <QueryPlan
-          db={db}
-          plan={plan}
-          effort={found?.effort}
-          isLoading={answer.isLoading}
-          onCreated={findByNewIndex}
-        />
+        <QueryPlan db={db} plan={plan} effort={found?.effort} isLoading={answer.isLoading} onCreated={findByNewIndex} />
       )}
       {sort && (
         <p class="facts quiet breaking">
@@ -127,10 +108,7 @@ export function DocumentsPage({ db }: { readonly db: string }) {
         of={{ ...answer, value: found }}
         empty={[words().none, ...typosIn(answer.value?.selector, known)].join(' ')}
         columns={[
-          [
-            <Tick key="all" label={words().tickAll} rows={found?.rows ?? []} selection={selection} />,
-            'narrow',
-          ],
+          [<Tick key="all" label={words().tickAll} rows={found?.rows ?? []} selection={selection} />, 'narrow'],
           [words().id],
           ...shown.map((field) => [<SortLink key={field} field={field} sort={search.sort} />] as const),
           [words().revision, 'number wide-only'],
@@ -169,11 +147,7 @@ function SortLink({ field, sort }: { readonly field: string; readonly sort: Sear
   const present = sort?.field === field ? sort.direction : undefined;
   const direction = present === 'asc' ? 'desc' : 'asc';
   return (
-    <a
-      class="sort"
-      href={linkWith({ sort: field, direction, from: undefined })}
-      title={words().sort[direction]}
-    >
+    <a class="sort" href={linkWith({ sort: field, direction, from: undefined })} title={words().sort[direction]}>
       {field}
       {present === undefined && <ChevronsUpDown aria-hidden="true" opacity={0.5} />}
       {present === 'asc' && <ArrowUp role="img" aria-label={words().order.asc} />}

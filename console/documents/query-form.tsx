@@ -37,9 +37,7 @@ export function QueryForm({ db, form, selector, fields, known, onFind }: QueryFo
         placeholder={`${words().example} {"total": {"$gt": 100}}`}
         value={typed.selector}
         suggestions={[
-          ...(earlier.get(db) ?? []).filter(
-            (text) => text !== typed.selector && text.startsWith(typed.selector),
-          ),
+          ...(earlier.get(db) ?? []).filter((text) => text !== typed.selector && text.startsWith(typed.selector)),
           ...selectorCompletions(typed.selector, known),
         ]}
       />

@@ -75,13 +75,7 @@ interface QueryPlanProps {
   readonly onCreated: () => void;
 }
 
-export function QueryPlan({
-  db,
-  plan: { canRun, used, missing },
-  effort,
-  isLoading,
-  onCreated,
-}: QueryPlanProps) {
+export function QueryPlan({ db, plan: { canRun, used, missing }, effort, isLoading, onCreated }: QueryPlanProps) {
   const mayCreate = useIsAdminOf(db);
   const action = useAction();
   const create = async () => {

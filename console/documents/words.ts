@@ -44,8 +44,7 @@ export const words = dictionary({
     missing: 'This database has no document with this id.',
     overtaken: 'Somebody changed the document while you typed. Saving your text would undo this:',
     overwrite: 'Save my text anyway',
-    isDeleted:
-      'This document is deleted. To bring it back, open an earlier revision, copy it to the editor, and save.',
+    isDeleted: 'This document is deleted. To bring it back, open an earlier revision, copy it to the editor, and save.',
     deleting: 'Its earlier revisions stay until the database is compacted.',
     inConflict: 'This document has a conflict. You see the side that wins.',
     settle: 'Resolve it',

@@ -36,13 +36,7 @@ export function ExportButton({ isDisabled, ...props }: ExportProps & { readonly 
   );
 }
 
-function ExportDialog({
-  db,
-  selector,
-  fields,
-  known,
-  onClose,
-}: ExportProps & { readonly onClose: () => void }) {
+function ExportDialog({ db, selector, fields, known, onClose }: ExportProps & { readonly onClose: () => void }) {
   const [typed, setTyped] = useState(fields.length === 0 ? '' : [...new Set(['_id', ...fields])].join(', '));
   const [count, setCount] = useState<number>();
   const closing = useRef(new AbortController()).current;

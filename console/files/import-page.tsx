@@ -27,12 +27,7 @@ export function ImportPage({ db }: { readonly db: string }) {
     choose(event.dataTransfer?.files);
   };
   return (
-    <section
-      class="import"
-      aria-label={words().importing}
-      onDragOver={(event) => event.preventDefault()}
-      onDrop={drop}
-    >
+    <section class="import" aria-label={words().importing} onDragOver={(event) => event.preventDefault()} onDrop={drop}>
       <div class="card">
         <div class="heading">
           <h2>{present ? present.file.name : words().importing}</h2>
@@ -114,11 +109,7 @@ function FirstDocuments({
       {documents.length > 0 && (
         <Table
           rows={documents}
-          columns={[
-            [words().line, 'number narrow'],
-            ...fields.map((field) => [field] as const),
-            [documentWords().id],
-          ]}
+          columns={[[words().line, 'number narrow'], ...fields.map((field) => [field] as const), [documentWords().id]]}
         >
           {({ line, id, document }) => (
             <tr key={`${line} ${id}`}>

@@ -55,12 +55,7 @@ export function IndexesPage({ db }: { readonly db: string }) {
       <Listing
         of={answer}
         empty={words().none}
-        columns={[
-          [words().name],
-          [words().fields],
-          [words().state, 'wide-only'],
-          [words().actions, 'number'],
-        ]}
+        columns={[[words().name], [words().fields], [words().state, 'wide-only'], [words().actions, 'number']]}
       >
         {({ index, state }) => (
           <tr key={`${index.ddoc}/${index.name}`}>
@@ -80,18 +75,11 @@ export function IndexesPage({ db }: { readonly db: string }) {
             </td>
             <td>
               <div class="row-actions">
-                <button
-                  type="button"
-                  aria-label={words().using(index.name)}
-                  onClick={() => go(linkThrough(db, index))}
-                >
+                <button type="button" aria-label={words().using(index.name)} onClick={() => go(linkThrough(db, index))}>
                   {words().use}
                 </button>
                 {mayChange && (
-                  <DeleteButton
-                    name={index.name}
-                    onDelete={() => deleteIndex(db, index).finally(answer.reload)}
-                  >
+                  <DeleteButton name={index.name} onDelete={() => deleteIndex(db, index).finally(answer.reload)}>
                     <p>{words().deleting}</p>
                   </DeleteButton>
                 )}

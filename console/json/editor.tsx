@@ -71,13 +71,7 @@ interface EditorProps {
   readonly isReadOnly?: boolean;
 }
 
-export function Editor({
-  start,
-  language = json,
-  label = 'JSON',
-  isReadOnly = false,
-  ...handlers
-}: EditorProps) {
+export function Editor({ start, language = json, label = 'JSON', isReadOnly = false, ...handlers }: EditorProps) {
   const host = useRef<HTMLDivElement>(null);
   const latest = useRef({ ...handlers, label, isReadOnly });
   latest.current = { ...handlers, label, isReadOnly };

@@ -49,11 +49,7 @@ export function ExperimentPage({ experiment }: { experiment: Experiment }) {
   return (
     <>
       <TitleBar title={say(experiment.scenario.title)} hash={() => experiment.hash()} />
-      <Theatre
-        player={player}
-        stage={<Scene experiment={experiment} />}
-        panel={<Panel experiment={experiment} />}
-      />
+      <Theatre player={player} stage={<Scene experiment={experiment} />} panel={<Panel experiment={experiment} />} />
     </>
   );
 }
@@ -111,15 +107,12 @@ function Panel({ experiment }: { experiment: Experiment }) {
         }}
       />
       <p class="unseen" role="status">
-        {chapter &&
-          `${say(chapter.title)}. ${say(chapter.text)} ${chapter.question ? say(chapter.question.text) : ''}`}
+        {chapter && `${say(chapter.title)}. ${say(chapter.text)} ${chapter.question ? say(chapter.question.text) : ''}`}
       </p>
       <div class="lab-sheet" key={panel.value}>
         {panel.value === 'story' && <Chapters experiment={experiment} />}
         {panel.value === 'act' && <Acting experiment={experiment} />}
-        {panel.value === 'why' && (
-          <Why player={player} details={(id) => <Details experiment={experiment} id={id} />} />
-        )}
+        {panel.value === 'why' && <Why player={player} details={(id) => <Details experiment={experiment} id={id} />} />}
       </div>
       {hasSliders && <QuorumPanel experiment={experiment} />}
       {panel.value === 'story' && (

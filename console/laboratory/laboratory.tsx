@@ -44,9 +44,7 @@ export function Laboratory() {
 }
 
 async function pageOf(hash: string): Promise<VNode> {
-  const { lang, recording, scenario, why } = Object.fromEntries(
-    new URLSearchParams(hash.replace(/^[^?]*/, '')),
-  );
+  const { lang, recording, scenario, why } = Object.fromEntries(new URLSearchParams(hash.replace(/^[^?]*/, '')));
   if (lang === 'en' || lang === 'ko') chooseLanguage(lang);
   if (recording !== undefined) return <RecordingPage chart={parseRecording(recording)} />;
   if (scenario === undefined) return <Gallery />;

@@ -11,13 +11,7 @@ export function Field({ label, suggestions, ...input }: FieldProps) {
   return (
     <label>
       {label}
-      <input
-        autocomplete="off"
-        autocapitalize="none"
-        spellcheck={false}
-        list={suggestions && id}
-        {...input}
-      />
+      <input autocomplete="off" autocapitalize="none" spellcheck={false} list={suggestions && id} {...input} />
       {suggestions && (
         <datalist id={id}>
           {suggestions.map((value) => (
@@ -40,13 +34,7 @@ export function LinesField({ label, name, lines = [] }: LinesFieldProps) {
   return (
     <label>
       {label}
-      <textarea
-        name={name}
-        rows={3}
-        autocapitalize="none"
-        spellcheck={false}
-        defaultValue={lines.join('\n')}
-      />
+      <textarea name={name} rows={3} autocapitalize="none" spellcheck={false} defaultValue={lines.join('\n')} />
     </label>
   );
 }

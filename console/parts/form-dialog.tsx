@@ -18,15 +18,7 @@ interface FormDialogProps {
 }
 
 /** A form above the page. It is open as long as it is rendered. */
-export function FormDialog({
-  title,
-  verb,
-  isDangerous,
-  isWide = false,
-  onSubmit,
-  onClose,
-  children,
-}: FormDialogProps) {
+export function FormDialog({ title, verb, isDangerous, isWide = false, onSubmit, onClose, children }: FormDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const action = useAction();
   useLayoutEffect(() => {

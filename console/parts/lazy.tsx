@@ -22,8 +22,7 @@ export function lazy<P extends object>(load: () => Promise<FunctionComponent<P>>
       Loaded = await load().catch(goOnElsewhere);
     }, []);
     if (Loaded) return <Loaded {...props} />;
-    if (error)
-      return <Problem of={{ error: new Error(words().missing, { cause: error }), reload: reloadConsole }} />;
+    if (error) return <Problem of={{ error: new Error(words().missing, { cause: error }), reload: reloadConsole }} />;
     return <Loading />;
   };
 }

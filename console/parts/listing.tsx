@@ -42,13 +42,7 @@ interface ListingProps<Row> {
   readonly parameter?: string;
 }
 
-export function Listing<Row>({
-  of: answer,
-  columns,
-  empty,
-  children,
-  parameter = 'from',
-}: ListingProps<Row>) {
+export function Listing<Row>({ of: answer, columns, empty, children, parameter = 'from' }: ListingProps<Row>) {
   const { value, isLoading } = answer;
   return (
     <>

@@ -5,13 +5,7 @@ import { hasCredentials } from './ends.ts';
 import { words } from './words.ts';
 
 /** Shows a replication's document with credentials only when the person asks, because others may see the screen. */
-export function Concealed({
-  stored,
-  children,
-}: {
-  readonly stored: Stored;
-  readonly children: ComponentChildren;
-}) {
+export function Concealed({ stored, children }: { readonly stored: Stored; readonly children: ComponentChildren }) {
   const [isShown, setShown] = useState(() => {
     if (stored.db !== '_replicator') return true;
     const { source, target } = JSON.parse(stored.body);

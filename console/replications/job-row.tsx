@@ -63,11 +63,7 @@ export function JobRow({
     <tr>
       <th scope="row">
         {id !== null && <a href={linkTo('document', { db: '_replicator', id })}>{id}</a>}
-        <p>
-          {peer === undefined
-            ? `${source ?? '?'} → ${target ?? '?'}`
-            : `${target}: ${peer} → ${words().here}`}
-        </p>
+        <p>{peer === undefined ? `${source ?? '?'} → ${target ?? '?'}` : `${target}: ${peer} → ${words().here}`}</p>
         {[...new Set([source, target].map((db) => owners?.get(db ?? '')))].map((owner) => (
           <Owner key={owner} name={owner} />
         ))}
@@ -111,10 +107,7 @@ function JobActions({ job, onChange }: JobProps) {
       </button>
       {address && <EditReplication id={address.id} onDone={onChange} />}
       {address && (
-        <DeleteButton
-          name={address.id}
-          onDelete={() => readStored(address).then(deleteStored).then(onChange)}
-        >
+        <DeleteButton name={address.id} onDelete={() => readStored(address).then(deleteStored).then(onChange)}>
           <p>{words().deleting}</p>
         </DeleteButton>
       )}

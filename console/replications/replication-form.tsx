@@ -59,12 +59,7 @@ export function NewReplication({ onDone }: { readonly onDone: () => void }) {
   const create = async (field: Fields) =>
     createStored({ db, id: field('id').trim() }, JSON.stringify(await tried(field, {})));
   return (
-    <FormButton
-      title={words().add}
-      verb={words().start}
-      look="main"
-      onSubmit={(field) => create(field).then(onDone)}
-    >
+    <FormButton title={words().add} verb={words().start} look="main" onSubmit={(field) => create(field).then(onDone)}>
       <Field label={words().name} name="id" required />
       <ReplicationFields stored={{ continuous: true }} />
     </FormButton>
@@ -126,9 +121,7 @@ function ReplicationFields({ stored }: { readonly stored: JsonObject }) {
 
 /** A URL may have a password, which must not get into the address of a request. */
 const databaseNames: NameList = async (prefix, signal) =>
-  /[:@]/.test(prefix)
-    ? []
-    : ask('_all_dbs', { query: { ...rangeOf(prefix), limit: suggestionsMax }, signal });
+  /[:@]/.test(prefix) ? [] : ask('_all_dbs', { query: { ...rangeOf(prefix), limit: suggestionsMax }, signal });
 
 function EndFields({ end, stored }: { readonly end: End; readonly stored: unknown }) {
   const { address, password, user } = readEnd(stored);

@@ -77,11 +77,7 @@ function Nodes() {
   );
 }
 
-function JobTable(listing: {
-  readonly of: Answer<Rows<Job>>;
-  readonly parameter: List;
-  readonly empty: string;
-}) {
+function JobTable(listing: { readonly of: Answer<Rows<Job>>; readonly parameter: List; readonly empty: string }) {
   const { way, state, waiting, written, actions } = words();
   const ends = listing.of.value?.rows.flatMap(({ source, target }) => [source, target]) ?? [];
   const names = [...new Set(ends)].filter((name) => name !== null);
@@ -99,9 +95,7 @@ function JobTable(listing: {
           [actions, 'number'],
         ]}
       >
-        {(job) => (
-          <JobRow key={job.doc_id ?? job.id} job={job} owners={owners.value} onChange={listing.of.reload} />
-        )}
+        {(job) => <JobRow key={job.doc_id ?? job.id} job={job} owners={owners.value} onChange={listing.of.reload} />}
       </Listing>
     </>
   );

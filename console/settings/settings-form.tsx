@@ -169,10 +169,7 @@ function Setting({ name, offer, value, onChange }: SettingProps) {
       ) : (
         <label>
           {label}
-          <select
-            value={String(value)}
-            onChange={(event) => onChange(offer[event.currentTarget.selectedIndex]!)}
-          >
+          <select value={String(value)} onChange={(event) => onChange(offer[event.currentTarget.selectedIndex]!)}>
             {offer.map(String).map((each) => (
               <option key={each} value={each}>
                 {titles[each] ?? each}

@@ -34,13 +34,7 @@ export function SettingsPage({ db }: { readonly db: string }) {
       {stored === undefined && answer.isLoading && <Loading />}
       {stored && !db.startsWith('_') && <StrategyCard db={db} stored={stored} onChange={answer.reload} />}
       {stored && (
-        <SettingsForm
-          key={stored.strategy}
-          db={db}
-          stored={stored}
-          mayChange={mayChange}
-          onSaved={answer.reload}
-        />
+        <SettingsForm key={stored.strategy} db={db} stored={stored} mayChange={mayChange} onSaved={answer.reload} />
       )}
       {stored && mayChange && <Compaction db={db} />}
       {isAdmin.value && !db.startsWith('_') && <Deletion db={db} />}
@@ -50,8 +44,7 @@ export function SettingsPage({ db }: { readonly db: string }) {
 
 function Compaction({ db }: { readonly db: string }) {
   const [outcome, setOutcome] = useState<{ reason?: string }>();
-  const compact = async () =>
-    setOutcome(await ask<{ reason?: string }>(pathOf(db, '_compact'), { method: 'POST' }));
+  const compact = async () => setOutcome(await ask<{ reason?: string }>(pathOf(db, '_compact'), { method: 'POST' }));
   return (
     <section class="card">
       <h2>{words().disk}</h2>

@@ -77,11 +77,7 @@ export function StrategyCard({ db, stored, onChange }: StrategyCardProps) {
       </div>
       <div
         role="status"
-        class={
-          running || last
-            ? `note ${running ? '' : last?.outcome === 'succeeded' ? 'good' : 'warn'}`
-            : 'unseen'
-        }
+        class={running || last ? `note ${running ? '' : last?.outcome === 'succeeded' ? 'good' : 'warn'}` : 'unseen'}
       >
         {running && `${words().switching(strategies[running.to.strategy])} ${words().states[running.state]}`}
         {!running && last && (
@@ -98,11 +94,7 @@ export function StrategyCard({ db, stored, onChange }: StrategyCardProps) {
   );
 }
 
-function Progress({
-  running: { progress, nodes, hindrances, setback, tries },
-}: {
-  readonly running: Switch;
-}) {
+function Progress({ running: { progress, nodes, hindrances, setback, tries } }: { readonly running: Switch }) {
   // Every switch waits for busy nodes, so that is no warning.
   const waits = hindrances.filter(({ code }) => code === 'busy');
   const troubles = [

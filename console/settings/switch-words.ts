@@ -39,8 +39,7 @@ export const words = dictionary({
     cancel: 'Cancel the switch',
     outcomes: {
       succeeded: (from: string, to: string) => `Switched: ${from} → ${to}.`,
-      taken_back: (from: string, to: string) =>
-        `The switch was taken back (${from} → ${to}). Nothing has changed.`,
+      taken_back: (from: string, to: string) => `The switch was taken back (${from} → ${to}). Nothing has changed.`,
     },
   },
   ko: {

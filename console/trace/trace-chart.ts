@@ -38,17 +38,7 @@ export function chartOf({ events, nodes }: Trace): Chart {
   };
 }
 
-function shapeOf({
-  arrivesAt,
-  at,
-  cause,
-  from = '',
-  id,
-  kind,
-  message,
-  node,
-  to = '',
-}: TraceEvent): Arrow | Mark {
+function shapeOf({ arrivesAt, at, cause, from = '', id, kind, message, node, to = '' }: TraceEvent): Arrow | Mark {
   const { oneEnd, steps } = words();
   const incident = { id, at, cause };
   switch (kind) {

@@ -76,8 +76,7 @@ function WriteForm() {
         </button>
       </div>
       <small>
-        {words().story}{' '}
-        {db === '' && names?.length === 0 && <a href={linkTo('databases')}>{words().noDatabase}</a>}
+        {words().story} {db === '' && names?.length === 0 && <a href={linkTo('databases')}>{words().noDatabase}</a>}
       </small>
       <Problem of={action.error ? action : found} />
     </form>
@@ -100,9 +99,7 @@ async function findDatabase(prefix: string, signal: AbortSignal) {
     query: { ...rangeOf(prefix), limit: suggestionsMax },
     signal,
   });
-  const settings = all.includes(prefix)
-    ? await ask<Settings>(pathOf(prefix, '_replication'), { signal })
-    : undefined;
+  const settings = all.includes(prefix) ? await ask<Settings>(pathOf(prefix, '_replication'), { signal }) : undefined;
   const names = all.filter((name) => !name.startsWith('_'));
   return { names, owners: await readOwners(names, signal), settings };
 }

@@ -28,8 +28,7 @@ export function TraceView({ id }: { readonly id: string }) {
     [id],
   );
   useEffect(() => {
-    const timer =
-      !answer.isLoading && answer.value?.listening ? setTimeout(answer.reload, lookAgainMs) : undefined;
+    const timer = !answer.isLoading && answer.value?.listening ? setTimeout(answer.reload, lookAgainMs) : undefined;
     return () => clearTimeout(timer);
   });
   const trace = seen.get(id);
@@ -53,9 +52,7 @@ function Drawn({ trace }: { readonly trace: Trace }) {
       <section class="card trace-picture">
         <div class="heading">
           <p role="status">
-            <strong>
-              {answer ? words().answered(durationText(answer.at), answer.status!) : words().unanswered}
-            </strong>{' '}
+            <strong>{answer ? words().answered(durationText(answer.at), answer.status!) : words().unanswered}</strong>{' '}
             {words().onDisk(disks(false))} {disks(true) && words().later(disks(true))}
           </p>
           <a href={recordingLink(chart)}>{words().laboratory}</a>
@@ -110,12 +107,7 @@ function Steps({ answer, chart, chosen, onChoose }: StepsProps) {
               <td class="number">{exactMs(step.at)}</td>
               <td>{'lane' in step ? labelOf(step.lane) : `${labelOf(step.from)} → ${labelOf(step.to)}`}</td>
               <td>
-                <button
-                  type="button"
-                  class="plain"
-                  aria-pressed={step.id === chosen}
-                  onClick={() => onChoose(step.id)}
-                >
+                <button type="button" class="plain" aria-pressed={step.id === chosen} onClick={() => onChoose(step.id)}>
                   {step.label}
                 </button>
                 {awaited.includes(step) && <span class="badge">{words().waited}</span>}

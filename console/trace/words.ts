@@ -29,10 +29,8 @@ export const words = dictionary({
       nodes ? `On disk by then: ${nodes}.` : 'No node had recorded it on disk by then.',
     later: (nodes: string) => `Later: ${nodes}.`,
     unrecorded: 'not recorded',
-    missing: (nodes: string) =>
-      `Steps of ${nodes} are missing. Such a node is silent, or saw too many writes.`,
-    uncertainty: (time: string) =>
-      `The clocks of the nodes are aligned to ± ${time}. Long pauses are drawn shorter.`,
+    missing: (nodes: string) => `Steps of ${nodes} are missing. Such a node is silent, or saw too many writes.`,
+    uncertainty: (time: string) => `The clocks of the nodes are aligned to ± ${time}. Long pauses are drawn shorter.`,
     laboratory: 'Play it in the laboratory',
     diagram: 'The way of the write between the nodes. The table below has the same steps.',
     columns: { at: 'Time', where: 'Where', step: 'Step', flight: 'On its way' },

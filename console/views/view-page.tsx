@@ -38,18 +38,12 @@ export function ViewPage(view: ViewPageProps) {
   const answer = useAnswer(async (signal) => {
     const all = await listViews(db, signal);
     const first =
-      name === undefined
-        ? await firstSource(db, signal)
-        : all.find((each) => each.id === id && each.name === name);
+      name === undefined ? await firstSource(db, signal) : all.find((each) => each.id === id && each.name === name);
     if (first === undefined) throw new Error(words().missing);
     return { all, first: { map: first.map, reduce: first.reduce } };
   }, []);
   if (answer.isLoading) return <Loading />;
-  return answer.value ? (
-    <Opened {...view} {...answer.value} onDiscard={answer.reload} />
-  ) : (
-    <Problem of={answer} />
-  );
+  return answer.value ? <Opened {...view} {...answer.value} onDiscard={answer.reload} /> : <Problem of={answer} />;
 }
 
 interface OpenedProps extends ViewPageProps {
@@ -169,12 +163,7 @@ function Functions({ source, isReadOnly, onChange, onSave }: FunctionsProps) {
       <p>
         <b>{words().map}</b> <small>{words().mapping}</small>
       </p>
-      <Editor
-        {...editor}
-        label={words().map}
-        start={map}
-        onChange={(text) => onChange({ map: String(text) })}
-      />
+      <Editor {...editor} label={words().map} start={map} onChange={(text) => onChange({ map: String(text) })} />
       <label>
         {words().reduce}
         <select

@@ -92,11 +92,7 @@ export function ViewResult({ db, id, name, source }: ViewResultProps) {
         {source.reduce !== '' && (
           <label>
             {words().show}
-            <select
-              name="group"
-              value={group}
-              onInput={(event) => run(event, { group: event.currentTarget.value })}
-            >
+            <select name="group" value={group} onInput={(event) => run(event, { group: event.currentTarget.value })}>
               {[['key', words().byKey], ...levels, ['0', words().total], ['rows', words().rows]].map(
                 ([value, title]) => (
                   <option key={value} value={value}>

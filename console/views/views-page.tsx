@@ -24,11 +24,7 @@ function AllViews({ db }: { readonly db: string }) {
       <div class="heading">
         <p class="quiet">{words().about}</p>
         {mayChange && (
-          <button
-            type="button"
-            class="main"
-            onClick={() => go(linkTo('views', { db, id: designPrefix + db }))}
-          >
+          <button type="button" class="main" onClick={() => go(linkTo('views', { db, id: designPrefix + db }))}>
             {words().add}
           </button>
         )}

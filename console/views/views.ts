@@ -51,11 +51,7 @@ interface ViewChange {
 }
 
 /** Refuses to write over a view that the person has not seen. Changes of other views do not stand in the way. */
-export async function changeView(
-  db: string,
-  { id, name }: ViewName,
-  { before, after }: ViewChange,
-): Promise<void> {
+export async function changeView(db: string, { id, name }: ViewName, { before, after }: ViewChange): Promise<void> {
   if (name === 'lib') throw new Error(words().reserved);
   const stored = await readStored({ db, id }).catch((error) => {
     if (!hasStatus(error, 404)) throw error;
@@ -64,8 +60,7 @@ export async function changeView(
   if (design.get('language') === '"query"') throw new Error(words().ofIndexes);
   const views = membersOf(design.get('views') ?? '{}');
   const present = views.get(name) ?? '{}';
-  if (!isSameSource(sourceOf(JSON.parse(present)), before))
-    throw new Error(before ? words().changed : words().taken);
+  if (!isSameSource(sourceOf(JSON.parse(present)), before)) throw new Error(before ? words().changed : words().taken);
   if (after === undefined) views.delete(name);
   else {
     const view = membersOf(present).set('map', JSON.stringify(after.map));

@@ -2,8 +2,7 @@ import { dictionary } from '../../examples/shared/language.ts';
 
 export const words = dictionary({
   en: {
-    about:
-      'A view lists documents under keys that a JavaScript function gives them. It also counts and adds up.',
+    about: 'A view lists documents under keys that a JavaScript function gives them. It also counts and adds up.',
     none: 'No views.',
     add: 'New view',
     name: 'Name',
@@ -44,8 +43,7 @@ export const words = dictionary({
     document: 'Document',
     noRows: 'No rows.',
     rowCount: (count: string) => `Rows in the view: ${count}`,
-    failures: (count: string) =>
-      `Failures of the map function: ${count}. Such a document has no rows. The last one:`,
+    failures: (count: string) => `Failures of the map function: ${count}. Such a document has no rows. The last one:`,
   },
   ko: {
     about: '뷰는 JavaScript 함수가 정한 키로 문서를 나열합니다. 개수를 세고 합계를 낼 수도 있습니다.',

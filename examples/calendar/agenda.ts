@@ -52,9 +52,7 @@ function partsOf(whole: Item['event']): readonly Part[] {
 
 const parts = computed(() => {
   const all = entries.value;
-  const holidays = all
-    .filter((entry) => entry.kind === 'holiday')
-    .filter((entry) => entry.country === country);
+  const holidays = all.filter((entry) => entry.kind === 'holiday').filter((entry) => entry.country === country);
   return [...holidays.map(asEvent), ...all.filter(isEvent)].flatMap(partsOf);
 });
 
@@ -65,8 +63,7 @@ function asEvent(holiday: Holiday): Item['event'] {
 
 export const keyOf = ({ event, day }: Item) => `${isStored(event) ? event._id : event.title} ${day}`;
 export const toneOf = ({ event, colour = 'blue' }: Item) => (event.type ? `holiday ${event.type}` : colour);
-const isSame = (one: Item, other: Item) =>
-  one === other || (!isStored(one.event) && keyOf(one) === keyOf(other));
+const isSame = (one: Item, other: Item) => one === other || (!isStored(one.event) && keyOf(one) === keyOf(other));
 const localOf = ({ local }: Item) => local;
 const compare = (one: string, other: string) => Number(one > other) - Number(one < other);
 
@@ -103,8 +100,7 @@ export function itemsWithin(days: Days, isWanted = (_event: CalendarEvent) => tr
       .filter(({ event }) => (isSeries(event) || touches(event.when, near)) && isWanted(event))
       .flatMap(remembered)
       .sort((one, other) => compare(one.local, other.local));
-    if (items.length !== last.length || items.some((item, index) => !isSame(item, last[index]!)))
-      last = items;
+    if (items.length !== last.length || items.some((item, index) => !isSame(item, last[index]!))) last = items;
     return last;
   };
 }
@@ -117,13 +113,10 @@ const inOrder = computed(() => sortedBy(parts.value, searchedTime));
 /** One occurrence of each event with these words: the coming ones, and then the past from today backwards. */
 export function search(query: string): readonly Item[] {
   const matches = matcher(query);
-  const isFound = ({ title = '', place = '', note = '' }: Partial<Details>) =>
-    matches(`${title} ${place} ${note}`);
+  const isFound = ({ title = '', place = '', note = '' }: Partial<Details>) => matches(`${title} ${place} ${note}`);
   const foundDay = (event: CalendarEvent) =>
     Object.entries(event.exceptions ?? {}).find(([, own]) => own !== 'deleted' && isFound(own))?.[0];
-  const ahead = [7, 366].map((days) =>
-    occurrencesWithin([today.value, addDays(today.value, days)], deviceZone),
-  );
+  const ahead = [7, 366].map((days) => occurrencesWithin([today.value, addDays(today.value, days)], deviceZone));
   const best = (event: CalendarEvent) => {
     for (const find of event.repeat ? ahead : []) {
       const next = find(event).find(isFound);

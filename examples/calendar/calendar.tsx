@@ -83,8 +83,7 @@ function OpenEvent() {
 
 function Tools() {
   const day = chosenDay.value;
-  const turn = (step: number) =>
-    chooseDay(view.value === 'week' ? addDays(day, 7 * step) : addMonths(day, step));
+  const turn = (step: number) => chooseDay(view.value === 'week' ? addDays(day, 7 * step) : addMonths(day, step));
   return (
     <div class="tools">
       <div>

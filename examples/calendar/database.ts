@@ -49,8 +49,7 @@ export function isStored(event: CalendarEvent): event is StoredEvent {
 export async function saveEvent(calendar: Calendar, edit: Edit, scope: Scope): Promise<void> {
   const members = change(edit, scope);
   if (!isStored(edit.event)) await calendar.add({ ...edit.event, ...members });
-  else if (Object.keys(edit.changes).length > 0)
-    toast(words().changed, await write(calendar, edit.event, members));
+  else if (Object.keys(edit.changes).length > 0) toast(words().changed, await write(calendar, edit.event, members));
 }
 
 export async function removeEvent(calendar: Calendar, edit: Edit, scope: Scope): Promise<void> {
@@ -68,10 +67,7 @@ async function write(calendar: Calendar, seen: StoredEvent, members: Members): P
   const before = (await calendar.database.get(seen._id)) ?? seen;
   const after = await calendar.save(seen, members);
   return () =>
-    calendar.save(
-      after,
-      Object.fromEntries(Object.keys(members).map((name) => [name, Reflect.get(before, name)])),
-    );
+    calendar.save(after, Object.fromEntries(Object.keys(members).map((name) => [name, Reflect.get(before, name)])));
 }
 
 async function removeWhole({ database }: Calendar, id: string): Promise<Undo | undefined> {

@@ -72,9 +72,7 @@ export function describeRule(rule: string | undefined): string {
   const { FREQ, INTERVAL = '1', COUNT, UNTIL, WKST: _, ...days } = parts;
   const frequency = FREQ as Frequency;
   const pieces = [
-    INTERVAL === '1'
-      ? words().frequencies[frequency]
-      : words().every(describeSpan(Number(INTERVAL), units[frequency])),
+    INTERVAL === '1' ? words().frequencies[frequency] : words().every(describeSpan(Number(INTERVAL), units[frequency])),
     isLunar(parts) ? describeLunarDay(days) : describeDays(days),
     COUNT && words().times(COUNT),
     UNTIL && words().until(format(lastDayOf(rule)!, date)),
@@ -105,9 +103,10 @@ export function describeReminder(minutes: number, when: string): string {
     return `${days > 0 ? before(describeSpan(days, 'day')) : sameDay}, ${time}`;
   }
   if (minutes === 0) return atStart;
-  const [unit, size] = Object.entries({ day: dayMinutes, hour: 60 }).find(
-    ([, each]) => minutes % each === 0,
-  ) ?? ['minute', 1];
+  const [unit, size] = Object.entries({ day: dayMinutes, hour: 60 }).find(([, each]) => minutes % each === 0) ?? [
+    'minute',
+    1,
+  ];
   return (minutes > 0 ? before : after)(describeSpan(Math.abs(minutes) / size, unit));
 }
 
@@ -115,8 +114,7 @@ const inWords = {
   when: describeWhen,
   zone: ({ zone }) => zone || words().noZone,
   repeat: ({ repeat }) => describeRule(repeat),
-  reminders: ({ reminders = [], when }) =>
-    reminders.map((minutes) => describeReminder(minutes, when)).join('\n'),
+  reminders: ({ reminders = [], when }) => reminders.map((minutes) => describeReminder(minutes, when)).join('\n'),
   colour: ({ colour = 'blue' }) => words().colours[colour],
 } satisfies Record<string, (event: CalendarEvent) => string>;
 
@@ -138,9 +136,7 @@ function describeChanges(
     const day = format(dayOf(usualAt(event, key).when), { ...date, weekday: 'short' });
     if (event[member]?.[key] === 'deleted') return [`${day} · ${words().deleted}`];
     const value = { ...seriesAt(event, key), ...(member === 'exceptions' && detailsAt(event, key)) };
-    const changes = versions
-      .map((version) => version[key])
-      .map((own) => (typeof own === 'object' ? own : {}));
+    const changes = versions.map((version) => version[key]).map((own) => (typeof own === 'object' ? own : {}));
     return namesThatDiffer(changes).map((name) => {
       const field = name === 'days' ? 'repeat' : name;
       const text = Reflect.get(inWords, field)?.(value) ?? Reflect.get(value, field) ?? '';
@@ -151,8 +147,7 @@ function describeChanges(
 }
 
 function namesThatDiffer(objects: readonly object[]): readonly string[] {
-  const differs = (name: string) =>
-    new Set(objects.map((each) => JSON.stringify(Reflect.get(each, name)))).size > 1;
+  const differs = (name: string) => new Set(objects.map((each) => JSON.stringify(Reflect.get(each, name)))).size > 1;
   return [...new Set(objects.flatMap(Object.keys))].filter(differs).sort();
 }
 

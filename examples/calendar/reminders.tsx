@@ -53,8 +53,7 @@ effect(() => {
 async function notify(item: Item, tag: string): Promise<void> {
   if (globalThis.Notification?.permission !== 'granted') return;
   const worker = await navigator.serviceWorker?.getRegistration();
-  if (worker?.active)
-    await worker.showNotification(item.title, { body: describeWhen(item), icon: 'icon.svg', tag });
+  if (worker?.active) await worker.showNotification(item.title, { body: describeWhen(item), icon: 'icon.svg', tag });
 }
 
 export function Reminders() {

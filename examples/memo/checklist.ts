@@ -27,9 +27,7 @@ class Box extends WidgetType {
 
   override toDOM(view: EditorView): HTMLElement {
     const place = Object.assign(document.createElement('label'), { className: 'box' });
-    place.append(
-      Object.assign(document.createElement('input'), { type: 'checkbox', disabled: view.state.readOnly }),
-    );
+    place.append(Object.assign(document.createElement('input'), { type: 'checkbox', disabled: view.state.readOnly }));
     // A tick must not open the keyboard of a phone.
     place.onmousedown = (event) => event.preventDefault();
     place.onchange = () => tick(view, view.posAtDOM(place));

@@ -25,9 +25,7 @@ function show(name: string, place = places.own): void {
   folder.value = name;
 }
 
-const tags = computed(() =>
-  [...new Set(memos.value.flatMap(({ memo }) => (memo.trashed ? [] : tagsOf(memo))))].sort(),
-);
+const tags = computed(() => [...new Set(memos.value.flatMap(({ memo }) => (memo.trashed ? [] : tagsOf(memo))))].sort());
 const found = computed(() => {
   const matches = matcher(search.value);
   return memos.value.filter((each) => isIn(folder.value, each) && matches(each.memo.text ?? ''));

@@ -29,8 +29,7 @@ function shown(): Shown<Memo> {
 
 function App() {
   // Bookmarks of the list may end in "#all".
-  const open =
-    /^(all$|_|$)/.test(address.value) || !places.isLoaded.value ? undefined : memoAt(address.value);
+  const open = /^(all$|_|$)/.test(address.value) || !places.isLoaded.value ? undefined : memoAt(address.value);
   const full = open?.isStored ? addressOf(open.place, open.id) : address.value;
   // The address follows the memo, so the editor stays with it when another place gets the same id.
   useLayoutEffect(() => {

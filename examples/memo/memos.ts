@@ -63,9 +63,7 @@ export function addressOf(place: Place<Memo>, id: string): string {
 export function memoAt(address: string) {
   const [, id = address, key] = /^(.+)~in~(.+)$/.exec(address) ?? [];
   const named = key === undefined ? chosen.value : places.find(key);
-  const home = [named, ...places.all.value].find((place) =>
-    place?.documents.value.some(({ _id }) => _id === id),
-  );
+  const home = [named, ...places.all.value].find((place) => place?.documents.value.some(({ _id }) => _id === id));
   const place = home ?? named;
   return place && { place, id, isStored: home !== undefined };
 }

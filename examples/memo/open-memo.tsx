@@ -49,12 +49,7 @@ export function OpenMemo({ place, id }: { place: Place<Memo>; id: string }) {
     <article data-colour={memo?.colour}>
       <div class="tools">
         <IconButton class="icon back" icon={ArrowLeft} label={words().back} onClick={() => go('')} />
-        <PlaceChoice
-          among={targets}
-          place={place}
-          disabled={isReadOnly && memo !== undefined}
-          onChange={moveTo}
-        />
+        <PlaceChoice among={targets} place={place} disabled={isReadOnly && memo !== undefined} onChange={moveTo} />
         <span class="actions">
           <IconButton
             icon={ListChecks}

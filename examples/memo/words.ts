@@ -20,8 +20,7 @@ export const words = dictionary({
     pin: 'Pin',
     remove: 'Delete',
     emptyTrash: 'Empty the trash',
-    forGood: (count: number) =>
-      `Delete ${count === 1 ? 'this memo' : `${count} memos`} for good, on all devices?`,
+    forGood: (count: number) => `Delete ${count === 1 ? 'this memo' : `${count} memos`} for good, on all devices?`,
     back: 'All memos',
     untitled: 'Empty memo',
     none: 'No memos yet. Write the first one; a word such as #trip files it under that tag.',
@@ -37,8 +36,7 @@ export const words = dictionary({
     folders: { all: '전체', trash: '휴지통' },
     move: (place: string) =>
       `이 메모를 “${place}” 공간으로 옮길까요? 그 공간의 사람만 볼 수 있고 이전 버전은 옮겨지지 않습니다. 누군가 아직 보내지 않은 편집이 있으면 예전 내용이 이 공간에 다시 나타납니다.`,
-    isThere:
-      '이 메모에 충돌이 있거나 그 공간에 다른 버전이 있습니다. 충돌을 해결하거나 내용을 복사해 넣으세요.',
+    isThere: '이 메모에 충돌이 있거나 그 공간에 다른 버전이 있습니다. 충돌을 해결하거나 내용을 복사해 넣으세요.',
     signInToMove: '메모를 옮기려면 로그인하세요.',
     text: '내용',
     hint: '제목',

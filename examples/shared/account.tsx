@@ -56,11 +56,7 @@ export function Account({ hasUnsent }: { hasUnsent: boolean }) {
       <>
         <label>
           {words().ownName}
-          <input
-            value={personName.value}
-            maxLength={40}
-            onInput={(event) => rename(event.currentTarget.value)}
-          />
+          <input value={personName.value} maxLength={40} onInput={(event) => rename(event.currentTarget.value)} />
           <small>{words().ownNameHint}</small>
         </label>
         <SignInButton />
@@ -96,10 +92,7 @@ export function SignInDialog() {
       call === 'signUp'
         ? (['signUp', { 401: words().closed, 409: words().taken }] as const)
         : (['signIn', { 401: words().wrong }] as const);
-    void run(
-      () => finish(tercet[way](`${name}`.trim(), `${password}`)).then(() => dialog.current?.close()),
-      texts,
-    );
+    void run(() => finish(tercet[way](`${name}`.trim(), `${password}`)).then(() => dialog.current?.close()), texts);
   };
   if (!isAsking.value) return null;
   return (

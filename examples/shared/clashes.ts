@@ -25,16 +25,14 @@ export async function clashOf<T>(
   const documents = conflict.sides.map(({ document }) => document);
   const edits = documents.flatMap(({ edited }) => editsIn(edited));
   const edited = Object.fromEntries(edits.toSorted(([, one], [, other]) => one.at.localeCompare(other.at)));
-  const texts =
-    documents.some((document) => 'text' in document) && (await import('tercet/text')).mergeTexts(conflict);
+  const texts = documents.some((document) => 'text' in document) && (await import('tercet/text')).mergeTexts(conflict);
   const settled = { edited, ...texts };
   const fieldsWith = (chosen: object) =>
     Object.entries(merge(conflict.ancestor, documents, chosen) as object).filter(
       ([field]) => !field.startsWith('_') && !(field in settled),
     );
   const outcomes = documents.map((document) => new Map(fieldsWith(document)));
-  const dependsOnChoice = (field: string) =>
-    byContent(outcomes.map((outcome) => outcome.get(field))).size > 1;
+  const dependsOnChoice = (field: string) => byContent(outcomes.map((outcome) => outcome.get(field))).size > 1;
   // The state of Yjs goes with the chosen text.
   const fields = [...outcomes[0]!.keys()].filter((field) => field !== 'yjs' && dependsOnChoice(field));
   return {

@@ -2,13 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import {
-  ConflictError,
-  type DatabaseOptions,
-  type Doc,
-  type SharedDatabase,
-  TercetError,
-} from 'tercet/device';
+import { ConflictError, type DatabaseOptions, type Doc, type SharedDatabase, TercetError } from 'tercet/device';
 import { type Clash, clashOf } from './clashes.ts';
 import { tercet } from './device.ts';
 import { type Edits, withEdit } from './person.ts';

@@ -126,10 +126,5 @@ function ClashCard<T>({ clash, shown }: { clash: Clash<T>; shown: Shown<T> }) {
 
 function NewWords({ from, to }: { from: string; to: string }) {
   const pieces = diffWords(from, to, { timeout: 100 })?.filter(({ removed }) => !removed);
-  return (
-    <>
-      {pieces?.map(({ added, value }, at) => (added ? <ins key={`${at}${value}`}>{value}</ins> : value)) ??
-        to}
-    </>
-  );
+  return <>{pieces?.map(({ added, value }, at) => (added ? <ins key={`${at}${value}`}>{value}</ins> : value)) ?? to}</>;
 }

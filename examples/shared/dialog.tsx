@@ -31,12 +31,7 @@ export function Dialog({ title, reference, children, isWide, isOpen, onClose }: 
     <dialog ref={reference} class={isWide ? 'wide' : ''} aria-label={title} closedby="any" onClose={onClose}>
       <header>
         <h2>{title}</h2>
-        <button
-          type="button"
-          class="icon"
-          aria-label={words().close}
-          onClick={() => reference.current?.close()}
-        >
+        <button type="button" class="icon" aria-label={words().close} onClick={() => reference.current?.close()}>
           <X aria-hidden="true" />
         </button>
       </header>

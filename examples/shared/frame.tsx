@@ -47,15 +47,7 @@ const words = dictionary({
 
 /** "Synced" waits this long, or it would flicker between the saves of a person who types. */
 const calmMs = 600;
-const worstFirst = [
-  'needs-reload',
-  'full',
-  'signed-out',
-  'denied',
-  'offline',
-  'connecting',
-  'syncing',
-] as const;
+const worstFirst = ['needs-reload', 'full', 'signed-out', 'denied', 'offline', 'connecting', 'syncing'] as const;
 
 interface FrameProps<T extends object> {
   readonly title: string;
@@ -96,20 +88,13 @@ export function Frame<T extends object>(props: FrameProps<T>) {
             {actions}
             {clashes.length > 0 && <ConflictInbox clashes={clashes} shown={shown} />}
             <Sharing places={places} place={place} />
-            <IconButton
-              icon={Settings}
-              label={words().settings}
-              onClick={() => dialog.current?.showModal()}
-            />
+            <IconButton icon={Settings} label={words().settings} onClick={() => dialog.current?.showModal()} />
           </div>
         </div>
         <div class="notices">
           <NewVersion />
           <Invitation places={places} />
-          <SyncNotice
-            state={state}
-            forget={() => Promise.all(denied.map(({ database }) => database.forget()))}
-          />
+          <SyncNotice state={state} forget={() => Promise.all(denied.map(({ database }) => database.forget()))} />
           {collections.map((each) => (
             <MissingEdits key={each} collection={each} />
           ))}
@@ -124,10 +109,7 @@ export function Frame<T extends object>(props: FrameProps<T>) {
         <Account hasUnsent={unsent > 0} />
         <label>
           {words().language}
-          <select
-            value={language.value}
-            onChange={(event) => chooseLanguage(event.currentTarget.value as Language)}
-          >
+          <select value={language.value} onChange={(event) => chooseLanguage(event.currentTarget.value as Language)}>
             <option value="en">English</option>
             <option value="ko">한국어</option>
           </select>
@@ -184,8 +166,6 @@ export function startApp(App: ComponentType, title: () => string): void {
   effect(() => {
     document.title = title();
   });
-  addEventListener('unhandledrejection', ({ reason }) =>
-    toast(`${words().failed} ${reason?.message ?? reason}`),
-  );
+  addEventListener('unhandledrejection', ({ reason }) => toast(`${words().failed} ${reason?.message ?? reason}`));
   render(<App />, document.querySelector('#app')!);
 }

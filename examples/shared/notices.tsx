@@ -36,8 +36,7 @@ const words = dictionary({
     'signed-out': '동기화하려면 로그인하세요. 그때까지 변경 내용은 이 기기에 보관됩니다.',
     denied: `${user ?? '이'} 계정에는 사용 권한이 없습니다. 관리자에게 문의하세요. 변경 내용은 이 기기에 보관됩니다.`,
     full: '저장 공간이 부족해 변경 내용을 아직 저장하지 못했습니다. 앱을 열어 둔 채 공간을 확보해 주세요.',
-    'needs-reload':
-      '브라우저가 이 페이지의 저장소 연결을 끊어 변경 내용이 저장되지 않습니다. 새로 고침해 주세요.',
+    'needs-reload': '브라우저가 이 페이지의 저장소 연결을 끊어 변경 내용이 저장되지 않습니다. 새로 고침해 주세요.',
     readOnly: '읽기만 할 수 있습니다.',
     refused: (title: string) => `“${title}”의 변경이 거부되었습니다:`,
     manyRefused: (count: number) => `변경 ${count}건이 거부되었습니다:`,
@@ -55,18 +54,14 @@ const words = dictionary({
 });
 
 export function SyncNotice({ state, forget }: { state: SyncState; forget: () => Promise<unknown> }) {
-  if (state !== 'signed-out' && state !== 'denied' && state !== 'full' && state !== 'needs-reload')
-    return null;
+  if (state !== 'signed-out' && state !== 'denied' && state !== 'full' && state !== 'needs-reload') return null;
   return (
     <div class="notice" role="alert">
       <p>{words()[state]}</p>
       {state === 'signed-out' && <SignInButton />}
       {state === 'needs-reload' && <ReloadButton />}
       {state === 'denied' && (
-        <button
-          type="button"
-          onClick={() => confirm(words().reallyForget) && forget().then(() => location.reload())}
-        >
+        <button type="button" onClick={() => confirm(words().reallyForget) && forget().then(() => location.reload())}>
           {words().forget}
         </button>
       )}
@@ -75,11 +70,7 @@ export function SyncNotice({ state, forget }: { state: SyncState; forget: () => 
 }
 
 /** Edits that fail for now, and versions that the server has lost, as after a restore. */
-export function MissingEdits<T extends object>({
-  collection: { database, sync },
-}: {
-  collection: Collection<T>;
-}) {
+export function MissingEdits<T extends object>({ collection: { database, sync } }: { collection: Collection<T> }) {
   const { delayed, refused } = sync.value;
   const lost = refused.filter(({ error }) => error === 'lost');
   // A request that fails just before the device is offline is not worth a notice.
@@ -108,13 +99,7 @@ export function MissingEdits<T extends object>({
   );
 }
 
-export function RefusedEdits<T extends object>({
-  collection,
-  shown,
-}: {
-  collection: Collection<T>;
-  shown: Shown<T>;
-}) {
+export function RefusedEdits<T extends object>({ collection, shown }: { collection: Collection<T>; shown: Shown<T> }) {
   const { database, right, sync } = collection;
   const refused = sync.value.refused.filter(({ error }) => error !== 'lost');
   const [first] = refused;
@@ -137,9 +122,7 @@ export function RefusedEdits<T extends object>({
   return (
     <div class="notice" role="alert">
       <p>
-        {refused.length > 1
-          ? words().manyRefused(refused.length)
-          : words().refused(shown.title(first.document))}{' '}
+        {refused.length > 1 ? words().manyRefused(refused.length) : words().refused(shown.title(first.document))}{' '}
         {{ none: placeWords().removed, read: words().readOnly }[right.value as string] ?? reason}
       </p>
       {text !== '' && <textarea readOnly rows={3} aria-label={words().yours} value={text} />}

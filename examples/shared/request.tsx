@@ -12,10 +12,7 @@ export function useRequest() {
   const [text, setText] = useState('');
   const [isBusy, setBusy] = useState(false);
   /** @param texts replace the node's reason for some statuses */
-  async function run(
-    request: () => Promise<unknown>,
-    texts: Record<number, string | undefined>,
-  ): Promise<void> {
+  async function run(request: () => Promise<unknown>, texts: Record<number, string | undefined>): Promise<void> {
     setText('');
     setBusy(true);
     try {

@@ -23,7 +23,6 @@ export function textOf<T>(
 ): string {
   const value: unknown = Reflect.get(document, field);
   return (
-    fields[field]?.text?.(value, document, sides) ??
-    (typeof value === 'string' ? value : (JSON.stringify(value) ?? ''))
+    fields[field]?.text?.(value, document, sides) ?? (typeof value === 'string' ? value : (JSON.stringify(value) ?? ''))
   );
 }

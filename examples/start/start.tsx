@@ -42,11 +42,7 @@ function Start() {
           <Phone {...dev} />
           <h2>{words().inside}</h2>
           <ul>
-            <Card
-              {...words().console}
-              href={`${dev.node}/_console/`}
-              picture={<Gauge aria-hidden="true" />}
-            />
+            <Card {...words().console} href={`${dev.node}/_console/`} picture={<Gauge aria-hidden="true" />} />
             <Card
               {...words().laboratory}
               href={`${dev.node}/_console/#lab`}
@@ -79,9 +75,7 @@ function Card({
 
 function Phone({ invitation, addresses }: Dev) {
   const code = invitation && `data:image/svg+xml,${encodeURIComponent(renderSVG(invitation, { border: 4 }))}`;
-  const commands = (addresses.length > 0 ? addresses : ['ADDRESS']).map(
-    (address) => `npm start -- --share ${address}`,
-  );
+  const commands = (addresses.length > 0 ? addresses : ['ADDRESS']).map((address) => `npm start -- --share ${address}`);
   return (
     <section class="card phone">
       {code && <img src={code} alt={words().code} />}

@@ -2,11 +2,9 @@ import { dictionary } from '../shared/language.ts';
 
 export const words = dictionary({
   en: {
-    story:
-      'These apps work offline. Create an account, open one on two devices, and watch them stay in step.',
+    story: 'These apps work offline. Create an account, open one on two devices, and watch them stay in step.',
     phone: 'On your phone',
-    restart:
-      'Start again with the address of this computer in your Wi-Fi. This page then shows a code to scan.',
+    restart: 'Start again with the address of this computer in your Wi-Fi. This page then shows a code to scan.',
     scan: 'Connect the phone to the same Wi-Fi, and scan the code with its camera.',
     code: 'QR code of the link',
     caution:
@@ -16,8 +14,7 @@ export const words = dictionary({
     laboratory: { name: 'Laboratory', description: 'Break a simulated cluster, and see what happens' },
   },
   ko: {
-    story:
-      '오프라인에서도 동작하는 앱입니다. 계정을 만든 뒤 두 기기에서 열고 내용이 동기화되는 모습을 확인해 보세요.',
+    story: '오프라인에서도 동작하는 앱입니다. 계정을 만든 뒤 두 기기에서 열고 내용이 동기화되는 모습을 확인해 보세요.',
     phone: '휴대폰에서 열기',
     restart: '이 컴퓨터의 Wi-Fi 주소를 넣어 다시 시작하면 여기에 QR 코드가 나타납니다.',
     scan: '휴대폰을 같은 Wi-Fi에 연결하고 카메라로 QR 코드를 스캔하세요.',

@@ -69,8 +69,7 @@ async function connect(node: string, id: string, { text, flush }: OpenText<Page>
   const { token, reason } = await answer.json();
   if (!answer.ok) throw new Error(reason);
   // A presence counts only when it is newer than the last one. After a lost connection people would stay unseen for 15 seconds.
-  for (const client of awareness.meta.keys())
-    if (client !== awareness.clientID) awareness.meta.delete(client);
+  for (const client of awareness.meta.keys()) if (client !== awareness.clientID) awareness.meta.delete(client);
   awareness.setLocalState(awareness.getLocalState());
   const url = `${node.replace(/^http/, 'ws')}/${database.name}/_collaborate`;
   return new WebsocketProvider(url, room, text.doc, { awareness, params: { token }, disableBc: true });

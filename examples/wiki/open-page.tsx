@@ -13,16 +13,7 @@ import { imageUrl } from './images.ts';
 import { type Person, useLivePage } from './live-page.ts';
 import { htmlOf } from './markdown.ts';
 import { NameDialog } from './name-dialog.tsx';
-import {
-  addressOf,
-  findPage,
-  listAddress,
-  nameOf,
-  type Page,
-  pagesLinkingTo,
-  renamePage,
-  wiki,
-} from './pages.ts';
+import { addressOf, findPage, listAddress, nameOf, type Page, pagesLinkingTo, renamePage, wiki } from './pages.ts';
 import { words } from './words.ts';
 
 const views = ['read', 'edit', 'history'] as const;
@@ -77,9 +68,7 @@ function PageViews({ id, open }: { id: string; open: OpenText<Page> }) {
       <TextNotices open={open} refusal={refusal} />
       {view === 'read' && <Reading id={id} text={content} />}
       {view === 'edit' && Writing && <Writing shared={open.text.shared} awareness={awareness} />}
-      {view === 'history' && (
-        <History open={open} isReadOnly={isReadOnly} onRestored={() => setView('read')} />
-      )}
+      {view === 'history' && <History open={open} isReadOnly={isReadOnly} onRestored={() => setView('read')} />}
     </>
   );
 }
@@ -89,8 +78,7 @@ function PageActions({ open }: { open: OpenText<Page> }) {
   const page = open.state.value.document!;
   const remove = async () => {
     const linking = pagesLinkingTo(page._id).map(nameOf);
-    if (linking.length === 0 || confirm(words().linksBreak(linking.join(', '))))
-      await moveToTrash(wiki.value, open);
+    if (linking.length === 0 || confirm(words().linksBreak(linking.join(', ')))) await moveToTrash(wiki.value, open);
   };
   return (
     <div class="actions">

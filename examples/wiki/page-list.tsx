@@ -35,10 +35,7 @@ export function PageList({ openId }: { openId: string | undefined }) {
   const rankOf = (page: Stored<Page>) =>
     list === 'all' ? Number(page._id === homeId.value) : Date.parse(latestEdit(page.edited)?.at ?? '') || 0;
   const found = pages.value
-    .filter(
-      (page) =>
-        Boolean(page.trashed) === (list === 'trash') && matches(`${nameOf(page)}\n${page.text ?? ''}`),
-    )
+    .filter((page) => Boolean(page.trashed) === (list === 'trash') && matches(`${nameOf(page)}\n${page.text ?? ''}`))
     .sort((one, other) => rankOf(other) - rankOf(one));
   const noteOf = ({ text, edited, trashed }: Stored<Page>) => {
     if (search.value !== '') return text?.split('\n').find(matches);

@@ -50,8 +50,7 @@ export const isReady = computed(
 export const pages = computed(() =>
   wiki.value.documents.value
     .filter(
-      ({ _id, text = '', name = '' }) =>
-        _id.startsWith(prefix) && typeof text === 'string' && typeof name === 'string',
+      ({ _id, text = '', name = '' }) => _id.startsWith(prefix) && typeof text === 'string' && typeof name === 'string',
     )
     .sort((one, other) => nameOf(one).localeCompare(nameOf(other))),
 );

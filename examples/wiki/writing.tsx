@@ -31,8 +31,7 @@ const extension = [
   ]),
   EditorView.domEventHandlers({
     // Office programs add a picture of the words that a person copies.
-    paste: ({ clipboardData }, view) =>
-      !clipboardData?.getData('text/plain') && addImages(view, clipboardData?.files),
+    paste: ({ clipboardData }, view) => !clipboardData?.getData('text/plain') && addImages(view, clipboardData?.files),
     drop: ({ dataTransfer }, view) => addImages(view, dataTransfer?.files),
   }),
 ];
@@ -64,18 +63,10 @@ export function Writing({ shared, awareness }: { shared: Text; awareness: Awaren
   return (
     <>
       <div class="tools formats">
-        <IconButton
-          icon={Heading}
-          label={tools.heading}
-          onClick={() => toggleLines(view.current!, '## ', /^#+ /)}
-        />
+        <IconButton icon={Heading} label={tools.heading} onClick={() => toggleLines(view.current!, '## ', /^#+ /)} />
         <IconButton icon={Bold} label={tools.bold} onClick={() => surround(view.current!, '**')} />
         <IconButton icon={Italic} label={tools.italic} onClick={() => surround(view.current!, '*')} />
-        <IconButton
-          icon={List}
-          label={tools.list}
-          onClick={() => toggleLines(view.current!, '- ', /^[-*] /)}
-        />
+        <IconButton icon={List} label={tools.list} onClick={() => toggleLines(view.current!, '- ', /^[-*] /)} />
         <IconButton icon={Link} label={tools.link} onClick={() => surround(view.current!, '[[', ']]')} />
         <IconButton icon={ImagePlus} label={tools.image} onClick={() => chooser.current!.click()} />
         <input

@@ -20,11 +20,7 @@ describe('convergence', () => {
   });
 
   it('flags a node whose documents differ', () => {
-    const [violation] = checkConvergence([
-      state('n1', 5, 'a=1'),
-      state('n2', 5, 'a=1'),
-      state('n3', 5, 'a=2'),
-    ]);
+    const [violation] = checkConvergence([state('n1', 5, 'a=1'), state('n2', 5, 'a=1'), state('n3', 5, 'a=2')]);
     expect(violation?.message).toBe('n1 holds a=1, n3 holds a=2');
   });
 });

@@ -30,8 +30,7 @@ export function checkDurability({ records, applied, recovered }: DurabilityInput
       violations.push({ checker: 'durability', message, at });
     }
     const survived = kept.has(record.value) || (record.ack.kind === 'async' && recovered.has(record.value));
-    if (!survived)
-      violations.push({ checker: 'durability', message: `${name} was acknowledged and is gone`, at });
+    if (!survived) violations.push({ checker: 'durability', message: `${name} was acknowledged and is gone`, at });
     return violations;
   });
 }

@@ -54,8 +54,7 @@ export class FencingChecker {
   see({ at, node, term, isLeader, lineage }: NodeSighting): void {
     const promised = this.#promised.get(node) ?? nothingPromised;
     if (term < promised.term) this.#add(`${node} went back from term ${promised.term} to ${term}`, at);
-    if (lineage < promised.lineage)
-      this.#add(`${node} went back from lineage ${promised.lineage} to ${lineage}`, at);
+    if (lineage < promised.lineage) this.#add(`${node} went back from lineage ${promised.lineage} to ${lineage}`, at);
     if (isLeader) this.#rule({ term, node, does: 'leads', at });
   }
 

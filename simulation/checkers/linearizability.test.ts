@@ -26,22 +26,13 @@ const good: Record<string, readonly ClientRecord[]> = {
     write(absent, 2, { from: 5 }),
     read(2, { from: 7 }),
   ],
-  'a conflict with a write that came between': [
-    write(absent, 1, { from: 0 }),
-    conflict(absent, 2, { from: 2 }),
-  ],
-  'a conflict that only an unanswered write explains': [
-    unanswered(absent, 1, 0),
-    conflict(absent, 2, { from: 2 }),
-  ],
+  'a conflict with a write that came between': [write(absent, 1, { from: 0 }), conflict(absent, 2, { from: 2 })],
+  'a conflict that only an unanswered write explains': [unanswered(absent, 1, 0), conflict(absent, 2, { from: 2 })],
   'an async write that died with its leader': [
     write(absent, 1, { from: 0 }, { ack: { kind: 'async', disksMin: 1 } }),
     read(absent, { from: 2 }),
   ],
-  'a weaker read of an old state': [
-    write(absent, 1, { from: 0 }),
-    read(absent, { from: 2 }, { level: 'eventual' }),
-  ],
+  'a weaker read of an old state': [write(absent, 1, { from: 0 }), read(absent, { from: 2 }, { level: 'eventual' })],
 };
 
 const bad: Record<string, readonly ClientRecord[]> = {

@@ -70,9 +70,7 @@ export function checkTransactions(records: readonly TransactionRecord[]): Violat
     const step = (values: readonly number[]) => {
       const fits = [...reads].every(([document, read]) => values[documents.indexOf(document)] === read);
       if (result?.kind === 'conflict') return fits ? undefined : values;
-      return fits
-        ? documents.map((document, at) => (writes.includes(document) ? value : values[at]!))
-        : undefined;
+      return fits ? documents.map((document, at) => (writes.includes(document) ? value : values[at]!)) : undefined;
     };
     const shown = () =>
       `${client} reads ${[...reads].map((read) => read.join('='))}, writes ${value} to ${writes}: ${result?.kind ?? 'no answer'}`;
@@ -207,9 +205,7 @@ function addWrite(record: WriteRecord, required: Placeable<number>[], optional: 
 function render(record: ClientRecord): string {
   const seconds = (record.invokedAt / 1_000_000).toFixed(6);
   const call =
-    record.kind === 'read'
-      ? `read at ${record.node}`
-      : `write ${record.expected}→${record.value} ${record.ack.kind}`;
+    record.kind === 'read' ? `read at ${record.node}` : `write ${record.expected}→${record.value} ${record.ack.kind}`;
   const answer = record.result.kind === 'answered' ? `= ${record.result.value}` : `: ${record.result.kind}`;
   const until = 'at' in record.result ? (record.result.at / 1_000_000).toFixed(6) : 'no answer';
   return `${record.client} ${call} ${answer} (${seconds}–${until} s)`;

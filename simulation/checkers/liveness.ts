@@ -33,9 +33,7 @@ const silentMsMax = 2_500;
 export function checkLeaderDisk(leader: LeaderAtEnd | undefined): Violation[] {
   if (leader === undefined || leader.silentMs <= silentMsMax) return [];
   const time = `${(leader.silentMs / 1_000).toFixed(1)} s`;
-  return [
-    { checker: 'liveness', message: `${leader.id} leads, though its disk has not answered for ${time}` },
-  ];
+  return [{ checker: 'liveness', message: `${leader.id} leads, though its disk has not answered for ${time}` }];
 }
 
 export function checkLiveness({ records, healedAt, dueAt, writesMin }: LivenessInput): Violation[] {

@@ -26,9 +26,7 @@ export function checkSessions(input: SessionInput): Violation[] {
     const held = valueAt(writes, index);
     const violations: Violation[] = [];
     if (held !== value) {
-      violations.push(
-        violation(record, `answered ${value} as of index ${index}, where the value was ${held}`),
-      );
+      violations.push(violation(record, `answered ${value} as of index ${index}, where the value was ${held}`));
     }
     if (record.level === 'session' && index < record.after) {
       violations.push(violation(record, `answered from index ${index}, before the token's ${record.after}`));

@@ -37,11 +37,7 @@ export class Person {
     const word = `${name}.${number}`;
     const wanted = bodyOf({ ...fields, [field]: [...(fields[field] ?? []), word] });
     const step = this.#random.chance(0.7) && { step: [name, number] as const };
-    const { entry, rev } = save(
-      before,
-      { id, rev: seen?.rev, seen: bodyOf(fields), wanted, ...step },
-      writing,
-    );
+    const { entry, rev } = save(before, { id, rev: seen?.rev, seen: bodyOf(fields), wanted, ...step }, writing);
     if (!this.phone.store({ entries: [entry] }, 'durable')) return;
     this.typed.push(word);
     this.#seen.set(id, sideAfter(entry, rev));

@@ -101,10 +101,7 @@ export class Phone {
     if (change === undefined) return true;
     if (this.isFull) return false;
     const { added, removed } = this.pages.plan(change, 'first');
-    this.#stored = [
-      ...this.#stored.filter(({ number }) => !removed.includes(number)),
-      ...added.map(([page]) => page),
-    ];
+    this.#stored = [...this.#stored.filter(({ number }) => !removed.includes(number)), ...added.map(([page]) => page)];
     if (access === 'durable') this.#durable = this.#stored;
     for (const [page, entries] of added) this.pages.take(page, entries);
     if (this.#open().some(isUnsent)) this.step({ kind: 'wish', work: 'push' });
@@ -123,8 +120,7 @@ export class Phone {
 
   #show(): void {
     const { isFilled, refillsFrom } = this.pages.facts;
-    const differs =
-      refillsFrom !== undefined || this.#open().some((entry) => isUnsent(entry) || entry.isStale);
+    const differs = refillsFrom !== undefined || this.#open().some((entry) => isUnsent(entry) || entry.isStale);
     if (isFilled && !differs && !this.#isBehind && !troubleOf(this.#pace)) this.onSynced(this.#heard!);
   }
 
@@ -137,11 +133,7 @@ export class Phone {
       ([pulled, heard]) => {
         this.#isBehind = true;
         this.#heard = heard;
-        const change = this.#core.changeFor(
-          this.pages,
-          { ...pulled, isResumed: this.#isResumed },
-          this.writing,
-        );
+        const change = this.#core.changeFor(this.pages, { ...pulled, isResumed: this.#isResumed }, this.writing);
         const isStored = this.store(change, 'relaxed');
         const hasMore = pulled.end === 'more' || (!pulled.lag && !stale().every(isUnsent));
         if (hasMore) this.step({ kind: 'wish', work: 'pull' });
@@ -173,9 +165,7 @@ export class Phone {
       },
       (isTaken) => {
         if (isTaken) receipts.add(offers, this.writing.ms);
-        const answered = offers.map((offer) =>
-          (isTaken ? taken : refuse)(this.pages.entry(offer.id), offer, refusal),
-        );
+        const answered = offers.map((offer) => (isTaken ? taken : refuse)(this.pages.entry(offer.id), offer, refusal));
         if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'wish', work: 'pull' });
         this.#end(this.store({ entries: answered, facts: factsAfterPush(this.pages) }, 'relaxed'));
       },
@@ -208,9 +198,7 @@ export class Phone {
   }
 
   #end(isStored: boolean): void {
-    this.step(
-      isStored ? { kind: 'ended' } : { kind: 'ended', trouble: { state: 'full', reason: 'no room' } },
-    );
+    this.step(isStored ? { kind: 'ended' } : { kind: 'ended', trouble: { state: 'full', reason: 'no room' } });
   }
 
   #open() {

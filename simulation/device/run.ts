@@ -68,8 +68,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
 
   /** The first violation that each checker has found during the run. */
   const early = new Map<string, Violation>();
-  const note = (violation: Violation) =>
-    early.has(violation.checker) || early.set(violation.checker, violation);
+  const note = (violation: Violation) => early.has(violation.checker) || early.set(violation.checker, violation);
   for (const { phone } of people) phone.onSynced = (heard) => [...untruthsOf(phone, heard)].forEach(note);
 
   /** Puts back one directory, or all of them, or restores the database from a backup into a new one. */
@@ -99,10 +98,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     }
     for (const { phone } of people) phone.requests = 0;
     wait(60_000);
-    return [
-      ...early.values(),
-      ...people.flatMap((person) => [...violationsOf(person, shown.get(person.phone)!)]),
-    ];
+    return [...early.values(), ...people.flatMap((person) => [...violationsOf(person, shown.get(person.phone)!)])];
   }
 
   const failure = findFailure(new Set(['liveness']), () => {
@@ -182,15 +178,12 @@ function* violationsOf(
   shown: ReadonlySet<string>,
 ): Iterable<Violation> {
   const entries = [...pages.entries.values()];
-  if (entries.some(isUnsent))
-    return yield { checker: 'liveness', message: `${name} does not send its edits` };
+  if (entries.some(isUnsent)) return yield { checker: 'liveness', message: `${name} does not send its edits` };
   if (requests > 0) yield { checker: 'cost', message: `${name} makes ${requests} requests at rest` };
   const documents = [...new Set([...node.content.documents.keys(), ...pages.entries.keys()])].map((id) =>
     node.read(id),
   );
-  const kept = new Set(
-    wordsIn([...documents.flatMap(sidesIn), ...entries.flatMap(({ refused = [] }) => refused)]),
-  );
+  const kept = new Set(wordsIn([...documents.flatMap(sidesIn), ...entries.flatMap(({ refused = [] }) => refused)]));
   const lost = typed.filter((word) => !kept.has(word));
   if (lost.length > 0)
     yield {
@@ -198,8 +191,7 @@ function* violationsOf(
       message: `${lost.join(', ')} are neither on ${node.name} nor among refused edits`,
     };
   const dropped = [...shown].filter((word) => !kept.has(word));
-  if (dropped.length > 0)
-    yield { checker: 'last-copy', message: `${name} has dropped ${dropped.join(', ')}` };
+  if (dropped.length > 0) yield { checker: 'last-copy', message: `${name} has dropped ${dropped.join(', ')}` };
   for (const document of documents) {
     const [here, there] = [pages.entry(document.id), document].map((each) =>
       sidesIn(each)

@@ -38,9 +38,7 @@ export class FillingCluster {
 
   /** Brings the log of a group to the members in reach, with one more entry if given. Returns their disks; undefined: too few. */
   agree(machine: Machine, { log, members }: RegionGroup, entry?: Replica): readonly Disk[] | undefined {
-    const disks = this.reachedBy(machine).flatMap(({ disk, name }) =>
-      members.get(name) === disk ? [disk] : [],
-    );
+    const disks = this.reachedBy(machine).flatMap(({ disk, name }) => (members.get(name) === disk ? [disk] : []));
     if (disks.length * 2 <= members.size) return undefined;
     if (entry !== undefined) log.push(entry);
     for (const { region } of disks) region!.received = log.length;

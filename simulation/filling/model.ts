@@ -47,9 +47,7 @@ export class Disk {
   }
 
   has(document: number): boolean {
-    return [...this.replicas.values(), ...this.moving, ...this.kept].some(({ documents }) =>
-      documents.has(document),
-    );
+    return [...this.replicas.values(), ...this.moving, ...this.kept].some(({ documents }) => documents.has(document));
   }
 
   add({ database, documents }: Replica): void {

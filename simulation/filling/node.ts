@@ -190,9 +190,7 @@ export class FillingNode {
   #isRegionCurrent(): boolean {
     const group = this.#disk.region?.group;
     return (
-      group !== undefined &&
-      this.#context.cluster.agree(this.machine, group) !== undefined &&
-      this.#disk.applyRegion()
+      group !== undefined && this.#context.cluster.agree(this.machine, group) !== undefined && this.#disk.applyRegion()
     );
   }
 

@@ -55,27 +55,18 @@ export class FillingOracle {
     this.#owed.set(disk, common);
     this.#madeAt.set(disk, this.#cluster.catalog.length);
     for (const write of this.acknowledged) {
-      const wasOnlyThere =
-        lost?.has(write.document) === true && !others.some((other) => other.has(write.document));
+      const wasOnlyThere = lost?.has(write.document) === true && !others.some((other) => other.has(write.document));
       write.isExcused ||= write.isLate ? write.disk === lost : wasOnlyThere && !write.isOfRegion;
     }
   }
 
   answered({ disk, name }: Machine, { database, documents }: Replica): void {
     if (this.#isDropped(database, this.#madeAt.get(disk) ?? 0))
-      this.#fail(
-        'wholeness',
-        `${name} answers from ${database.identity}, which was dropped before its disk came`,
-      );
+      this.#fail('wholeness', `${name} answers from ${database.identity}, which was dropped before its disk came`);
     if (this.#isDropped(database)) return;
-    const missing = this.#owed
-      .get(disk)
-      ?.find((owed) => owed.database === database && !documents.has(owed.document));
+    const missing = this.#owed.get(disk)?.find((owed) => owed.database === database && !documents.has(owed.document));
     if (missing !== undefined)
-      this.#fail(
-        'wholeness',
-        `${name} answers for ${database.identity} without document ${missing.document}`,
-      );
+      this.#fail('wholeness', `${name} answers for ${database.identity} without document ${missing.document}`);
   }
 
   /** Call this when a node begins a write, and the result when it acknowledges it. */

@@ -66,8 +66,7 @@ class FillingRun {
     const runFor = (runMs: number) => world.runUntil(world.now() + microsecondsOf(runMs));
     const inRegion = random.pick([0, 1, 3, 3]);
     cluster.catalog.push({ kind: 'other' });
-    for (let at = 1; at <= nodes; at += 1)
-      this.#add(new Machine(`n${at}`, at <= inRegion ? region : undefined));
+    for (let at = 1; at <= nodes; at += 1) this.#add(new Machine(`n${at}`, at <= inRegion ? region : undefined));
     runFor(2_000);
     this.#repeat(40, () => this.#ask());
     this.#repeat(300, () => this.#changeCatalog());
@@ -80,8 +79,7 @@ class FillingRun {
       if (!machine.isUp) this.#restart(machine);
     }
     runFor(2_000);
-    for (let second = 0; second < settleSecondsMax && this.oracle.outstanding().length > 0; second += 5)
-      runFor(5_000);
+    for (let second = 0; second < settleSecondsMax && this.oracle.outstanding().length > 0; second += 5) runFor(5_000);
     return this.oracle.violations();
   }
 
@@ -93,16 +91,12 @@ class FillingRun {
     if (!machine.isUp) return;
     const use = random.pick(['read', 'write'] as const);
     const answer = node.admit(random.pick(databaseNames), use);
-    if (typeof answer === 'string')
-      this.oracle.refused(machine, { reason: answer, sinceStartMs, sinceFaultMs });
+    if (typeof answer === 'string') this.oracle.refused(machine, { reason: answer, sinceStartMs, sinceFaultMs });
     else if (use === 'read') this.oracle.answered(machine, answer);
     else {
       this.#documents += 1;
       const [{ database }, document] = [answer, this.#documents];
-      node.write(
-        { database, documents: new Set([document]) },
-        this.oracle.writing(machine, { database, document }),
-      );
+      node.write({ database, documents: new Set([document]) }, this.oracle.writing(machine, { database, document }));
     }
   }
 
@@ -147,11 +141,7 @@ class FillingRun {
       const elsewhere = random.chance(0.5) ? undefined : `of ${machine.name}`;
       machine.region = machine.region === region ? elsewhere : region;
       this.#restart(machine);
-    } else if (
-      fault === 'join' &&
-      unfilled.length === 0 &&
-      cluster.machines.every(({ name }) => name !== newcomer)
-    )
+    } else if (fault === 'join' && unfilled.length === 0 && cluster.machines.every(({ name }) => name !== newcomer))
       this.#add(new Machine(newcomer, random.chance(0.7) ? region : undefined));
   }
 
@@ -168,9 +158,7 @@ class FillingRun {
   }
 
   #isUnfilled({ disk, name }: Machine): boolean {
-    const votes = this.#context.cluster.machines.map(
-      (other) => other.disk.region?.group.members.get(name) ?? disk,
-    );
+    const votes = this.#context.cluster.machines.map((other) => other.disk.region?.group.members.get(name) ?? disk);
     return disk.stage !== undefined || votes.some((voting) => voting !== disk);
   }
 

@@ -1,14 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import {
-  acted,
-  all,
-  answers,
-  outcomes,
-  played,
-  sent,
-  shown,
-  states,
-} from '../../test/support/laboratory-runs.ts';
+import { acted, all, answers, outcomes, played, sent, shown, states } from '../../test/support/laboratory-runs.ts';
 import type { Run } from './run.ts';
 import type { Action } from './setup.ts';
 
@@ -21,9 +12,7 @@ function why(run: Run, { id }: { readonly id: number }): string {
     .causes(id)
     .toReversed()
     .filter(({ kind }) => kind !== 'arrived')
-    .map((one) =>
-      one.kind === 'sent' ? one.message.kind : one.kind === 'acted' ? `${one.action.kind}!` : one.kind,
-    )
+    .map((one) => (one.kind === 'sent' ? one.message.kind : one.kind === 'acted' ? `${one.action.kind}!` : one.kind))
     .join(' ');
 }
 
@@ -50,12 +39,7 @@ describe.each([
   });
 
   it('takes a write that arrives right after a restart', async () => {
-    const run = await played(
-      'free-play',
-      story,
-      [1_500, { kind: 'restart', node: 'n1' }],
-      [1_500, write('n1', 'a')],
-    );
+    const run = await played('free-play', story, [1_500, { kind: 'restart', node: 'n1' }], [1_500, write('n1', 'a')]);
     expect(outcomes(run)).toBe('ok a');
   });
 
@@ -156,9 +140,7 @@ describe('causes', () => {
       [1_001, write('n1', 'b')],
     );
     for (const answer of all(run, 'answered')) {
-      expect(why(run, answer)).toBe(
-        'write! write append_request persisted append_accepted write_ok answered',
-      );
+      expect(why(run, answer)).toBe('write! write append_request persisted append_accepted write_ok answered');
       expect(run.causes(answer.id).at(-1)!.id).toBe(answer.answer.asked);
     }
     expect(outcomes(run)).toBe('ok a, ok b');

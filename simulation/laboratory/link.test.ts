@@ -60,11 +60,9 @@ it.each([
 it('replays a link in another process, and notices a change of contents alone', async () => {
   const run = await played('no-order', 0, [900, write('Tea')]);
   const link = `http://localhost/_console/#${renderLink({ scenario: 'no-order', story: 0, ...run.choices, fingerprint: run.fingerprint() })}`;
-  const { status, stdout } = spawnSync(
-    process.execPath,
-    ['--import', 'tsx', 'simulation/main.ts', '--link', link],
-    { encoding: 'utf8' },
-  );
+  const { status, stdout } = spawnSync(process.execPath, ['--import', 'tsx', 'simulation/main.ts', '--link', link], {
+    encoding: 'utf8',
+  });
   expect(stdout).toMatch(/minsu +write ok +"Tea"/);
   expect(stdout).toContain(`fingerprint ${run.fingerprint()}`);
   expect(status).toBe(0);

@@ -52,8 +52,7 @@ function isPossible(run: Run, one: Happening): boolean {
   if (one.kind === 'lost') return run.events[one.cause!]!.kind === 'acted';
   if (one.kind !== 'sent') return true;
   const isStopped = (at: number) => (run.state(at).nodes[one.from]?.status ?? 'up') !== 'up';
-  const isMute =
-    isStopped(one.at - 1) && !run.choices.actions.some(({ at }) => at === one.at) && isStopped(one.at);
+  const isMute = isStopped(one.at - 1) && !run.choices.actions.some(({ at }) => at === one.at) && isStopped(one.at);
   return one.message.kind in run.messages && !isMute;
 }
 
@@ -67,9 +66,7 @@ function expectWholeRecord(run: Run): void {
   ).toEqual([]);
   const requests = all(run, 'acted').filter(({ action }) => 'client' in action);
   expect(answers(run).map(({ asked }) => asked)).toEqual(requests.map(({ id }) => id));
-  for (const { asked, at, outcome } of answers(run).filter(
-    ({ outcome }) => !['ok', 'conflict'].includes(outcome),
-  )) {
+  for (const { asked, at, outcome } of answers(run).filter(({ outcome }) => !['ok', 'conflict'].includes(outcome))) {
     const waits = waitsOf(run, asked, at);
     const faults = waits.flatMap((wait) => wait.faults).map((id) => run.events[id] as HappeningOf<'acted'>);
     expect(waits, `${outcome} ${asked}`).not.toEqual([]);
@@ -77,37 +74,28 @@ function expectWholeRecord(run: Run): void {
   }
 }
 
-describe.each(['single-leader', 'multi-leader', 'leaderless'])(
-  'random actions on five %s nodes',
-  (strategy) => {
-    it.each(seeds.filter((seed) => seed % (isWide ? 3 : 10) === 1))(
-      'end with equal replicas after healing, with seed %i',
-      async (seed) => {
-        const story = (await loadScenario('free-play')).stories.find(
-          ({ setup }) => setup.strategy === strategy,
-        )!;
-        const actions = randomActions(new SeededRandom(seed), story.setup);
-        const { at } = actions.at(-1)!;
-        const run = story.play({
-          seed,
-          actions: [...actions, { at, action: { kind: 'heal' } }],
-          until: at + 7_000_000,
-        });
-        expectWholeRecord(run);
-        const [first, ...others] = states(run)
-          .filter(({ role }) => role !== 'stand_in')
-          .map(({ documents }) => documents.map(({ graph: _, ...shown }) => shown));
-        for (const other of others) expect(other).toEqual(first);
-        const written = answers(run).filter(
-          ({ outcome, request }) => request === 'write' && outcome === 'ok',
-        );
-        expect(first!.map(({ id }) => id)).toEqual(
-          expect.arrayContaining(written.map(({ document }) => document)),
-        );
-      },
-    );
-  },
-);
+describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions on five %s nodes', (strategy) => {
+  it.each(seeds.filter((seed) => seed % (isWide ? 3 : 10) === 1))(
+    'end with equal replicas after healing, with seed %i',
+    async (seed) => {
+      const story = (await loadScenario('free-play')).stories.find(({ setup }) => setup.strategy === strategy)!;
+      const actions = randomActions(new SeededRandom(seed), story.setup);
+      const { at } = actions.at(-1)!;
+      const run = story.play({
+        seed,
+        actions: [...actions, { at, action: { kind: 'heal' } }],
+        until: at + 7_000_000,
+      });
+      expectWholeRecord(run);
+      const [first, ...others] = states(run)
+        .filter(({ role }) => role !== 'stand_in')
+        .map(({ documents }) => documents.map(({ graph: _, ...shown }) => shown));
+      for (const other of others) expect(other).toEqual(first);
+      const written = answers(run).filter(({ outcome, request }) => request === 'write' && outcome === 'ok');
+      expect(first!.map(({ id }) => id)).toEqual(expect.arrayContaining(written.map(({ document }) => document)));
+    },
+  );
+});
 
 /** One scenario for each kind of cluster: elected, appointed, with a phone, with a resolver, with hints, with five replicas, with a switch, with a new node, with a ring, with graphs. */
 const kinds = [

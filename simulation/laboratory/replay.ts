@@ -44,9 +44,7 @@ function wordsOf(happening: Happening, run: Run): readonly string[] {
     }
     case 'sent': {
       const { kind, topic, values } = happening.message;
-      return topic === 'routine'
-        ? []
-        : [happening.from, `sent to ${happening.to}`, `${kind} ${listOf(values)}`];
+      return topic === 'routine' ? [] : [happening.from, `sent to ${happening.to}`, `${kind} ${listOf(values)}`];
     }
     case 'lost': {
       const [from, what, detail] = wordsOf(run.events[happening.sent]!, run);
@@ -67,8 +65,7 @@ function renderState({ documents, epoch, kept, log = [], role, status }: NodeSta
   return [
     status === 'up' ? role : status,
     epoch !== undefined && `epoch ${epoch}`,
-    log.length > 0 &&
-      `log ${log.at(-1)!.index}, ${log.filter((cell) => !cell.isCommitted).length} uncommitted`,
+    log.length > 0 && `log ${log.at(-1)!.index}, ${log.filter((cell) => !cell.isCommitted).length} uncommitted`,
     ...documents.flatMap(({ branches = [], id, values }) => [
       `${id} ${listOf(values)}`,
       branches.length > 0 && `branches ${listOf(branches)}`,

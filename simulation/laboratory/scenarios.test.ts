@@ -1,14 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import {
-  all,
-  answers,
-  isWide,
-  outcomes,
-  played,
-  seeds,
-  shown,
-  states,
-} from '../../test/support/laboratory-runs.ts';
+import { all, answers, isWide, outcomes, played, seeds, shown, states } from '../../test/support/laboratory-runs.ts';
 import { catalog, loadScenario } from './catalog.ts';
 import { type Claim, type Claims, factOf, fits, type Sequence, stateFact } from './claims.ts';
 import type { Happening } from './happening.ts';
@@ -24,8 +15,7 @@ const written = (claims: unknown) =>
 /** The claims of a sequence that these events do not bear out. */
 function unmetIn(sequence: Sequence, stretch: readonly Happening[], run: Run): Sequence {
   const facts = stretch.map((one) => factOf(one, run.events));
-  const find = (claim: Claim, from: number) =>
-    facts.findIndex((fact, index) => index >= from && fits(claim, fact));
+  const find = (claim: Claim, from: number) => facts.findIndex((fact, index) => index >= from && fits(claim, fact));
   let next = 0;
   return sequence.filter((step) => {
     if ('never' in step) return find(step.never, 0) >= 0;
@@ -38,10 +28,7 @@ function unmetIn(sequence: Sequence, stretch: readonly Happening[], run: Run): S
 function unmetClaims(run: Run): string[] {
   return run.chapters.flatMap(({ at, claims, firstEvent, title }, index) => {
     const { before = [], now = [], after = [] } = claims;
-    const [from, to] = [
-      run.chapters[index - 1]?.firstEvent ?? firstEvent,
-      run.chapters[index + 1]?.firstEvent,
-    ];
+    const [from, to] = [run.chapters[index - 1]?.firstEvent ?? firstEvent, run.chapters[index + 1]?.firstEvent];
     const facts = Object.entries(run.state(at).nodes).map(([name, state]) => stateFact(name, state));
     return [
       ...unmetIn(before, run.events.slice(from, firstEvent), run),
@@ -191,12 +178,6 @@ it.each(['leader', 'follower'])(
     ] as const;
     const run = story.play({ seed: 1, actions });
     for (const { log } of states(run))
-      expect(log!.flatMap(({ value }) => value ?? [])).toEqual([
-        'prepare',
-        'close',
-        'reopen',
-        'close',
-        'succeed',
-      ]);
+      expect(log!.flatMap(({ value }) => value ?? [])).toEqual(['prepare', 'close', 'reopen', 'close', 'succeed']);
   },
 );

@@ -18,9 +18,7 @@ export function readMembers(body: string): Members {
   for (const [name, value] of Object.entries<number | Members>(JSON.parse(body))) {
     if (typeof value === 'number') members[name] = value;
     // An object without members is written again as such.
-    else
-      for (const [inner, each] of Object.entries({ one: undefined, ...value }))
-        members[`${name}.${inner}`] = each;
+    else for (const [inner, each] of Object.entries({ one: undefined, ...value })) members[`${name}.${inner}`] = each;
   }
   return members;
 }

@@ -11,8 +11,7 @@ import { readMembers, writeMembers } from './bodies.ts';
 export const productionRules = {
   ageOf,
   mergeLeaves,
-  deletesDocument: ({ stamp }: ResolvableLeaf) =>
-    stamp !== undefined && authorOf(stamp).deletes === 'document',
+  deletesDocument: ({ stamp }: ResolvableLeaf) => stamp !== undefined && authorOf(stamp).deletes === 'document',
 };
 
 export type Rules = typeof productionRules;
@@ -30,8 +29,7 @@ interface PlantedRuleBug {
 
 export const lawBugs: Readonly<Record<string, PlantedRuleBug>> = {
   'single-ancestor': {
-    explanation:
-      'a merge compares its sides with one common ancestor, although merges that crossed have several',
+    explanation: 'a merge compares its sides with one common ancestor, although merges that crossed have several',
     rule: 'merge',
     canary: { mergeLeaves: mergeFromOneAncestor },
     seedFirst: 11,

@@ -60,10 +60,7 @@ export class MergeOracle implements Oracle {
     const seen = of.map((at) => sides[at]!);
     const differing = names.filter((name) => seen.some((side) => side[name] !== seen[0]![name]));
     const members = { ...seen[0] };
-    for (const name of new Set([
-      ...differing,
-      isShared && random.chance(0.3) ? random.pick(names) : author,
-    ])) {
+    for (const name of new Set([...differing, isShared && random.chance(0.3) ? random.pick(names) : author])) {
       const removes = !settles && !this.#removed.has(name) && random.chance(0.1);
       if (removes) this.#removed.add(name);
       members[name] = removes ? undefined : ++this.#values;
@@ -111,9 +108,7 @@ export class TimeOracle implements Oracle {
     const spare = latest.isReplaced ? shown.findIndex((number) => edits[number]!.isTimed) : -1;
     const rest = shown.filter((_, at) => at !== spare);
     const isLawful = listed(rest) === listed(lawful) && rest.length === lawful.length;
-    return isLawful
-      ? []
-      : [`the sides are the edits ${shown.join(', ') || 'none'}, and must be ${listed(lawful)}`];
+    return isLawful ? [] : [`the sides are the edits ${shown.join(', ') || 'none'}, and must be ${listed(lawful)}`];
   }
 }
 

@@ -101,19 +101,13 @@ export class Replica {
     const made = editedRevision(this.content, edit, stamp)!;
     this.#write(made, () => {
       if (this.#keepsMarks)
-        this.#marks.set(
-          made.revision,
-          marksOfOwn(this.#history, made.revision, { digest, runs: this.#runs }),
-        );
+        this.#marks.set(made.revision, marksOfOwn(this.#history, made.revision, { digest, runs: this.#runs }));
     });
   }
 
   /** The leaves that the other replica lacks. PouchDB knows only trees. */
   newsFor(other: Replica): readonly MarkedRevision[] {
-    const leaves = openRevisions(
-      this.content,
-      missingOf(other.content, changesSince(this.content, 0, 1).rows),
-    );
+    const leaves = openRevisions(this.content, missingOf(other.content, changesSince(this.content, 0, 1).rows));
     return this.#options.strategy && other.#options.strategy
       ? leaves.map((leaf) => ({ ...leaf, marks: this.#marks.get(leaf.revision) }))
       : leaves.map(({ parents, stamp, ...leaf }) => leaf);
@@ -135,12 +129,9 @@ export class Replica {
       const nearest = path.ids
         .map((each, back) => `${path.start - back}-${each}` as Revision)
         .find((each) => bodies.has(each));
-      const before = [...parents, ...(nearest ? [nearest] : [])].flatMap(
-        (each) => bodies.get(each)?.stamp ?? [],
-      );
+      const before = [...parents, ...(nearest ? [nearest] : [])].flatMap((each) => bodies.get(each)?.stamp ?? []);
       const isNew = nearest !== revision;
-      const stamp =
-        ageMs !== undefined && isNew ? stampOfDeviceEdit(arrival, { ageMs, deleted }, before) : arrival;
+      const stamp = ageMs !== undefined && isNew ? stampOfDeviceEdit(arrival, { ageMs, deleted }, before) : arrival;
       this.#write({ id, revision, parents, path, deleted, body: bytesOf(body), stamp }, () =>
         this.#mark(revision, marks, !isNew),
       );

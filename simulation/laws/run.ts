@@ -92,8 +92,7 @@ class Scene {
     this.#rule = rule;
     this.#names = [...nodes, ...phones];
     const isShared = random.chance(0.6);
-    this.#oracle =
-      rule === 'merge' ? new MergeOracle([...this.#names, ...pouches], isShared) : new TimeOracle();
+    this.#oracle = rule === 'merge' ? new MergeOracle([...this.#names, ...pouches], isShared) : new TimeOracle();
     this.#network = new Network({ world, nodes: this.#names, deliver: (_from, _to, arrive) => arrive() });
     this.#nodes = nodes.map((name) => new Replica({ ...optionsOf(name, nodeSkewMsMax), strategy }));
     this.#pouches = pouches.map((name) => new Replica(optionsOf(name, 0)));
@@ -130,8 +129,7 @@ class Scene {
       before !== String(shown()) || this.#phones.some(({ hasUnsent }) => hasUnsent);
       spentMs += calmMs
     ) {
-      if (spentMs > healingMsMax)
-        return [{ checker: 'bounds', message: 'the replicas never stop making revisions' }];
+      if (spentMs > healingMsMax) return [{ checker: 'bounds', message: 'the replicas never stop making revisions' }];
       before = String(shown());
       for (const pouch of this.#pouches) this.#replicate(pouch);
       this.#wait(calmMs);
@@ -140,9 +138,7 @@ class Scene {
     const sides = shown();
     const other = sides.findIndex((each) => each !== sides[0]);
     if (other >= 0)
-      return [
-        { checker: 'convergence', message: `n1 shows ${sides[0]}, and ${all[other]!.name} ${sides[other]}` },
-      ];
+      return [{ checker: 'convergence', message: `n1 shows ${sides[0]}, and ${all[other]!.name} ${sides[other]}` }];
     return this.#oracle.faults(all[0]!.screen().sides).map((message) => ({ checker: this.#rule, message }));
   }
 
@@ -173,8 +169,7 @@ class Scene {
     this.#world.note('nemesis', fault, { name, node: node.name });
     if (fault === 'restart') random.pick([...this.#nodes, ...this.#phones]).restart();
     else if (fault === 'compact') node.compact();
-    else if (fault === 'replicate')
-      for (const pouch of random.sample(this.#pouches, 1)) this.#replicate(pouch);
+    else if (fault === 'replicate') for (const pouch of random.sample(this.#pouches, 1)) this.#replicate(pouch);
     else if (fault === 'delay')
       for (const other of othersThan(node.name)) network.setCondition(node.name, other, badLink(random));
     else

@@ -35,9 +35,7 @@ export class AnswerDesk {
       case 'repair':
         return this.#repair(from, request, reply);
       case 'digest':
-        return reply(
-          this.#mayRead(from) ? { kind: 'digest', digest: store.digest(request.id) } : { kind: 'refused' },
-        );
+        return reply(this.#mayRead(from) ? { kind: 'digest', digest: store.digest(request.id) } : { kind: 'refused' });
       case 'read':
         if (!this.#mayRead(from)) return reply({ kind: 'refused' });
         return reply({ kind: 'document', ...this.documentHere(request.id) });
@@ -74,8 +72,7 @@ export class AnswerDesk {
     if (canary.acknowledgesEarly) reply({ kind: 'durable' });
     const settled = (outcome: JoinOutcome) => {
       // Any node may bring a revision that names the owner it is for.
-      if (!canary.acknowledgesEarly)
-        reply(standsInFor === undefined ? this.#counted(from, outcome) : outcome);
+      if (!canary.acknowledgesEarly) reply(standsInFor === undefined ? this.#counted(from, outcome) : outcome);
     };
     if (standsInFor === undefined || standsInFor === self) return store.join(revisions, settled);
     store.join(revisions, (outcome) => {

@@ -111,24 +111,21 @@ export const leaderlessBugs: Readonly<Record<string, PlantedLeaderlessBug>> = {
     seedFirst: 128,
   },
   'tombstone-forgotten-early': {
-    explanation:
-      'tombstones are forgotten before other replicas have them, and only this replica has a grave',
+    explanation: 'tombstones are forgotten before other replicas have them, and only this replica has a grave',
     canary: { forgetsEarly: true, believesTheDead: true },
     profile: 'leaderless-away',
     seedsMax: 8,
     seedFirst: 148,
   },
   'tombstone-forgotten-young': {
-    explanation:
-      'tombstones are forgotten as soon as all replicas have them, even if other readers of the feed do not',
+    explanation: 'tombstones are forgotten as soon as all replicas have them, even if other readers of the feed do not',
     canary: { forgetsYoung: true },
     profile: 'leaderless-entropy',
     seedsMax: 5,
     seedFirst: 18,
   },
   'way-back-forgotten': {
-    explanation:
-      'a grave keeps the tombstone and not its way back, so a new life does not supersede the old one',
+    explanation: 'a grave keeps the tombstone and not its way back, so a new life does not supersede the old one',
     canary: { gravesWithoutPaths: true },
     profile: 'leaderless-away',
     seedsMax: 5,

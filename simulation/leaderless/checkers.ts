@@ -46,8 +46,7 @@ export function checkLosses({ records, finals, oracle }: LeaderlessEvidence): Vi
         },
       ];
     }
-    if (isDestroyed(write, oracle, Number.POSITIVE_INFINITY) || oracle.isKnownTo(answer.revision, kept))
-      return [];
+    if (isDestroyed(write, oracle, Number.POSITIVE_INFINITY) || oracle.isKnownTo(answer.revision, kept)) return [];
     return [
       {
         checker: 'durability',
@@ -199,10 +198,7 @@ export function checkTombstones({ records, finals, oracle }: LeaderlessEvidence)
 }
 
 /** Checks that no tombstone is forgotten before its minimum age, which protects readers without a checkpoint. */
-export function checkAges(
-  { oracle }: LeaderlessEvidence,
-  { tombstoneHorizonMs }: LeaderlessSettings,
-): Violation[] {
+export function checkAges({ oracle }: LeaderlessEvidence, { tombstoneHorizonMs }: LeaderlessSettings): Violation[] {
   if (!oracle.areClocksRight) return [];
   return oracle.forgottenDocuments.flatMap(({ ageMs, at, id, node }): Violation[] => {
     if (ageMs >= tombstoneHorizonMs * (1 - clockDrift)) return [];
@@ -212,10 +208,7 @@ export function checkAges(
 }
 
 /** Checks that all owners hold the same at the end, except for excused documents. */
-export function checkEquality(
-  { finals }: LeaderlessEvidence,
-  excused: ReadonlySet<string> = new Set(),
-): Violation[] {
+export function checkEquality({ finals }: LeaderlessEvidence, excused: ReadonlySet<string> = new Set()): Violation[] {
   const [first, ...others] = finals.map(({ documents, node }) => {
     const judged = [...documents].filter(([id]) => !excused.has(id));
     const leaves = judged.flatMap(([id, list]) =>
@@ -237,9 +230,7 @@ export function checkEquality(
 }
 
 function metWrites(records: readonly LeaderlessRecord[]): readonly MetWrite[] {
-  return records.filter(
-    (record): record is MetWrite => record.kind === 'write' && record.answer.kind === 'met',
-  );
+  return records.filter((record): record is MetWrite => record.kind === 'write' && record.answer.kind === 'met');
 }
 
 function answeredReads(records: readonly LeaderlessRecord[]): readonly AnsweredRead[] {

@@ -166,9 +166,7 @@ export class EntropyDesk {
         });
         return;
       case 'send':
-        this.#ask(peer, { kind: 'join', revisions: store.named(effect.documents) }, (reply) =>
-          exchanged(reply?.kind),
-        );
+        this.#ask(peer, { kind: 'join', revisions: store.named(effect.documents) }, (reply) => exchanged(reply?.kind));
         return;
       case 'bury':
         this.#ask(peer, { kind: 'bury', graves: effect.graves }, (reply) => exchanged(reply?.kind));

@@ -93,8 +93,7 @@ export class GroupView {
   #apply(): void {
     const { entries, replication } = this.#applied!;
     const entry = this.#entries[entries];
-    if (this.#isApplying || entry === undefined || entries >= Math.min(this.#committed, this.#durable))
-      return;
+    if (this.#isApplying || entry === undefined || entries >= Math.min(this.#committed, this.#durable)) return;
     this.#isApplying = true;
     const next = { entries: entries + 1, replication: replicationAfter(replication, entry) };
     this.#options.disk.commit([put(appliedKey, next)], ({ kind }) => {

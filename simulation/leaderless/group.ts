@@ -30,9 +30,7 @@ export function membersAfter(start: GroupStart, entries: readonly GroupEntry[]):
 }
 
 export function replicationAfter(present: LeaderlessReplication, entry: GroupEntry): LeaderlessReplication {
-  return entry.kind === 'replace_owner'
-    ? (withReplacedOwner(present, entry) as LeaderlessReplication)
-    : present;
+  return entry.kind === 'replace_owner' ? (withReplacedOwner(present, entry) as LeaderlessReplication) : present;
 }
 
 export class Group {

@@ -68,8 +68,7 @@ export class HintDesk {
     for (const told of revisions) {
       this.#keep(owner, told, (outcome) => {
         outcomes.push(outcome);
-        if (outcomes.length === revisions.length)
-          settled(outcomes.find(({ kind }) => kind === 'refused') ?? outcome);
+        if (outcomes.length === revisions.length) settled(outcomes.find(({ kind }) => kind === 'refused') ?? outcome);
       });
     }
   }

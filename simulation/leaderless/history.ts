@@ -33,10 +33,7 @@ export type LeaderlessRecord = LeaderlessWrite | LeaderlessRead;
 /** The state of one owner at the end. */
 export interface FinalReplica {
   readonly node: string;
-  readonly documents: ReadonlyMap<
-    string,
-    readonly { readonly revision: Revision; readonly deleted: boolean }[]
-  >;
+  readonly documents: ReadonlyMap<string, readonly { readonly revision: Revision; readonly deleted: boolean }[]>;
   readonly graves: readonly Revision[];
   readonly quarantined: readonly Revision[];
   /** Revisions that are kept as hints for other nodes. */

@@ -361,8 +361,7 @@ export class LeaderlessNode {
       self: id,
       disk: this.diskId,
       digest: digest128,
-      renewedDisk: () =>
-        this.#renewals === 0 || canary.trustsForgetfulDisks ? undefined : `${this.#renewals}`,
+      renewedDisk: () => (this.#renewals === 0 || canary.trustsForgetfulDisks ? undefined : `${this.#renewals}`),
       nodes: () => view.members(),
       members: () => view.members(),
     });
@@ -394,9 +393,7 @@ export class LeaderlessNode {
           return 'sent';
         },
         linkState: (peer) =>
-          isMember(peer)
-            ? { kind: 'up', sinceMs: 0 }
-            : { kind: 'down', reason: 'no member', isRefused: true },
+          isMember(peer) ? { kind: 'up', sinceMs: 0 } : { kind: 'down', reason: 'no member', isRefused: true },
       },
     });
   }

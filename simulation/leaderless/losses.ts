@@ -54,10 +54,7 @@ function isStrayCopy({ answer, at }: Acknowledged, node: string, oracle: Oracle)
  * such nodes, they continue by themselves until they are stopped. Such a read proves nothing, and such a write may turn up
  * later or not.
  */
-export function withoutStrays(
-  records: readonly LeaderlessRecord[],
-  oracle: Oracle,
-): readonly LeaderlessRecord[] {
+export function withoutStrays(records: readonly LeaderlessRecord[], oracle: Oracle): readonly LeaderlessRecord[] {
   return records.flatMap((record): LeaderlessRecord[] => {
     const { answer, at } = record;
     if (answer.kind === 'met' && record.kind === 'write') {

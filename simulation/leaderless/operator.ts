@@ -182,8 +182,7 @@ export class Operator {
     const { group, nodes, oracle } = this.#cluster;
     const members = group.members();
     return nodes.filter(
-      ({ id, isDestroyed }) =>
-        members.includes(id) && !isDestroyed && !group.isOwner(id) && !oracle.isLost(id),
+      ({ id, isDestroyed }) => members.includes(id) && !isDestroyed && !group.isOwner(id) && !oracle.isLost(id),
     );
   }
 

@@ -51,14 +51,10 @@ export class Oracle {
     const { path, revision, parents } = told;
     const parent = path.ids[1];
     // A merge is as old as the newest write that it settles, even if replicas learn of the writes later.
-    const settled =
-      parents !== undefined && parents.length > 1 ? parents.map((each) => this.#madeAt.get(each)) : [];
+    const settled = parents !== undefined && parents.length > 1 ? parents.map((each) => this.#madeAt.get(each)) : [];
     const madeAt = settled.reduce<number>((last, at = 0) => Math.max(last, at), 0) || this.#world.now();
     if (!this.#madeAt.has(revision)) this.#madeAt.set(revision, madeAt);
-    this.#parents.set(
-      revision,
-      parents ?? (parent === undefined ? [] : [revisionOf(path.start - 1, parent)]),
-    );
+    this.#parents.set(revision, parents ?? (parent === undefined ? [] : [revisionOf(path.start - 1, parent)]));
     this.#world.note(node, 'made', { id: told.id, revision, deleted: told.deleted });
   }
 

@@ -29,9 +29,7 @@ export class ReadDesk {
     const isEarly = canary.answersBeforeRepair && asked.readRepair === 'blocking';
     const settings = isEarly ? ({ ...asked, readRepair: 'async' } as const) : asked;
     if (isReadHere(set, settings)) return answer(this.#answerOf(id, { kind: 'agreed', from: [self] }));
-    new ReadRound(this.#ports, { set, settings, id }, (decided) =>
-      answer(this.#answerOf(id, decided)),
-    ).begin();
+    new ReadRound(this.#ports, { set, settings, id }, (decided) => answer(this.#answerOf(id, decided))).begin();
   }
 
   #answerOf(id: string, decided: DecidedRead<ToldRevision>): ReadAnswer {
@@ -42,8 +40,7 @@ export class ReadDesk {
       case 'answered':
         return { kind: 'answered', leaves: decided.leaves, from: decided.from };
       case 'unreached':
-        if (canary.answersWithFewer)
-          return { kind: 'answered', leaves: store.leaves(id), from: decided.from };
+        if (canary.answersWithFewer) return { kind: 'answered', leaves: store.leaves(id), from: decided.from };
         return { kind: 'unreached' };
     }
   }

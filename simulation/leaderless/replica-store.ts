@@ -65,11 +65,7 @@ export interface ReplicaStoreOptions {
   readonly disk: SimulatedDisk;
   readonly canary: LeaderlessCanary;
   /** The merge that follows from the leaves of a changed document, if there is one. */
-  readonly settle: (
-    id: string,
-    leaves: readonly ToldRevision[],
-    graph: RevisionGraph,
-  ) => ToldRevision | undefined;
+  readonly settle: (id: string, leaves: readonly ToldRevision[], graph: RevisionGraph) => ToldRevision | undefined;
 }
 
 export class ReplicaStore {
@@ -162,8 +158,7 @@ export class ReplicaStore {
       sums.set(index, sum);
     };
     for (const id of this.ids()) add(idDigestOf(id, digest128), this.digest(id)!);
-    for (const { idDigest, leaves } of this.#openGraves())
-      add(idDigest, contributionOf(idDigest, leaves, digest128));
+    for (const { idDigest, leaves } of this.#openGraves()) add(idDigest, contributionOf(idDigest, leaves, digest128));
     return sums;
   }
 
@@ -193,13 +188,7 @@ export class ReplicaStore {
   }
 
   /** Documents that only have tombstones, in the order of the feed. */
-  tombstones({
-    after,
-    through,
-  }: {
-    readonly after: number;
-    readonly through: number;
-  }): readonly DeadDocument[] {
+  tombstones({ after, through }: { readonly after: number; readonly through: number }): readonly DeadDocument[] {
     const dead = [...this.#documents].flatMap(([id, { graph, sequence }]): DeadDocument[] => {
       if (sequence <= after || sequence > through || graph.leaves.some((leaf) => !leaf.deleted)) return [];
       const leaves = this.leaves(id).filter(({ revision }) => !hasDerivedForm(revision));
@@ -262,9 +251,7 @@ export class ReplicaStore {
 
   #shown(id: string, document: Document): NonNullable<Document['shown']> {
     if (document.shown === undefined) {
-      const leaves = treeLeaves(document.graph, digest128).map(({ revision }) =>
-        this.#told(id, document, revision),
-      );
+      const leaves = treeLeaves(document.graph, digest128).map(({ revision }) => this.#told(id, document, revision));
       const revisions = leaves.map(({ revision }) => revision);
       document.shown = { leaves, digest: digestOfLeaves(revisions, digest128) };
     }

@@ -18,10 +18,7 @@ import type { Process, SimulatedDatabase } from './process.ts';
 /** The longest wait of a real node, whatever the settings of a database. */
 const answerMsMax = 10_000;
 
-export function writeRoundPorts(
-  process: Process,
-  hints: HintDesk,
-): WriteRoundPorts<ToldRevision, SimulatedDatabase> {
+export function writeRoundPorts(process: Process, hints: HintDesk): WriteRoundPorts<ToldRevision, SimulatedDatabase> {
   const { clock, liveness, oracle, self, sets } = process;
   const send = sendAs('join', process);
   return {
@@ -42,10 +39,7 @@ export function writeRoundPorts(
   };
 }
 
-export function readRoundPorts(
-  process: Process,
-  answers: AnswerDesk,
-): ReadRoundPorts<ToldRevision, SimulatedDatabase> {
+export function readRoundPorts(process: Process, answers: AnswerDesk): ReadRoundPorts<ToldRevision, SimulatedDatabase> {
   const { calls, canary, clock, liveness, self, sets, store } = process;
   const askHere = (request: PeerRequest, heard: (reply: PeerReply) => void) =>
     process.after(0, () => answers.answer(self, request, heard));

@@ -45,13 +45,7 @@ export interface LeaderlessRunResult extends RunSummary {
 const settleSecondsMax = 20;
 const stuckCheckers = new Set(['convergence']);
 
-export function runLeaderless({
-  seed,
-  nodes,
-  profile,
-  canary,
-  seconds,
-}: LeaderlessRunOptions): LeaderlessRunResult {
+export function runLeaderless({ seed, nodes, profile, canary, seconds }: LeaderlessRunOptions): LeaderlessRunResult {
   const world = new World(seed);
   const settings = settingsOfSeed(world, nodes, profile);
   world.note('run', 'settings', settings);
@@ -169,11 +163,7 @@ function isWhole(cluster: LeaderlessCluster): boolean {
   return cluster.owners.every((node) => node.isWhole());
 }
 
-function judged(
-  evidence: LeaderlessEvidence,
-  settings: LeaderlessSettings,
-  profile: LeaderlessProfile,
-): Violation[] {
+function judged(evidence: LeaderlessEvidence, settings: LeaderlessSettings, profile: LeaderlessProfile): Violation[] {
   const violations = [
     ...checkLosses(evidence),
     ...checkReads(evidence),

@@ -40,8 +40,7 @@ describe('docs/leaderless-staleness', () => {
   });
 
   it('is of the counts, delays and times that the command measures', () => {
-    const shape = (list: readonly StaleRow[]) =>
-      list.map(({ stale: _stale, reads: _reads, ...rest }) => rest);
+    const shape = (list: readonly StaleRow[]) => list.map(({ stale: _stale, reads: _reads, ...rest }) => rest);
     expect(shape(rows)).toEqual(shape(measureStaleReads(1, 1)));
   });
 });

@@ -54,8 +54,7 @@ const steady = (random: SeededRandom) => 0.2 + random.next() * 1.3;
  * A distribution with a long tail: half of all delays are below twice the least. It needs no logarithm, whose last digit
  * differs between machines.
  */
-const tailed = (least: number, most: number) => (random: SeededRandom) =>
-  Math.min(most, least / (1 - random.next()));
+const tailed = (least: number, most: number) => (random: SeededRandom) => Math.min(most, least / (1 - random.next()));
 
 export const longTails: Delays = {
   name: 'long tails: from 0.5 ms, 1 in 100 over 50 ms',
@@ -170,10 +169,7 @@ function write({ world, owners, counts, delays, random, has }: Trial, acknowledg
   }
 }
 
-function read(
-  { world, owners, counts, delays, random, has }: Trial,
-  answered: (isStale: boolean) => void,
-): void {
+function read({ world, owners, counts, delays, random, has }: Trial, answered: (isStale: boolean) => void): void {
   const asked = random.sample(owners, owners.length);
   const plan = {
     owners: asked,

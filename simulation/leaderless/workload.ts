@@ -82,9 +82,7 @@ export class LeaderlessWorkload {
     const [id, ...rest] = ids;
     if (id === undefined) return done();
     const settings = { ...this.#options.cluster.settings, r: this.#options.cluster.settings.n };
-    this.#read(lastClient, id, settings, this.#options.world.random.fork(`last ${id}`), () =>
-      this.readAll(rest, done),
-    );
+    this.#read(lastClient, id, settings, this.#options.world.random.fork(`last ${id}`), () => this.readAll(rest, done));
   }
 
   #next(client: string, random: SeededRandom, remembered: Map<string, Revision>): void {
@@ -103,12 +101,7 @@ export class LeaderlessWorkload {
       if (dice < 0.2) return this.#read(client, id, this.#settingsOfRead(random), random, again);
       if (dice < 0.35 && !isAlone) {
         const base = random.chance(0.5) ? remembered.get(id) : undefined;
-        return this.#write(
-          { client, id, base, deleted: deleted && base !== undefined },
-          random,
-          remembered,
-          again,
-        );
+        return this.#write({ client, id, base, deleted: deleted && base !== undefined }, random, remembered, again);
       }
       this.#read(client, id, this.#options.cluster.settings, random, (answer) => {
         if (answer.kind !== 'answered') return again();
@@ -206,8 +199,7 @@ export class LeaderlessWorkload {
     const live = leaves.find((leaf) => !leaf.deleted);
     if (this.#options.oldEdits === 0 || live === undefined || isSolo(live.id)) return;
     const name = `${client} ${live.id}`;
-    if (!this.#copies.has(name))
-      this.#copies.set(name, { client, told: live, at: this.#options.world.now() });
+    if (!this.#copies.has(name)) this.#copies.set(name, { client, told: live, at: this.#options.world.now() });
   }
 
   #oldCopy(client: string, random: SeededRandom): ToldRevision | undefined {

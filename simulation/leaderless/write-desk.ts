@@ -83,10 +83,7 @@ export class WriteDesk {
     this.#coordinate(told, request.settings, () => this.#free(id), answer);
   }
 
-  #revisionOf(
-    { id, deleted, siblings = [], value }: WriteRequest,
-    parent: Revision | undefined,
-  ): ToldRevision {
+  #revisionOf({ id, deleted, siblings = [], value }: WriteRequest, parent: Revision | undefined): ToldRevision {
     const { clock, self } = this.#process;
     const body = encoder.encode(JSON.stringify({ value }));
     const parents = parent === undefined ? [] : [parent, ...siblings];

@@ -18,10 +18,7 @@ function made(revision: string, parent?: string, deleted = false): ToldRevision 
 }
 
 function contentOf(...revisions: readonly ToldRevision[]): Content {
-  return revisions.reduce(
-    (content, one) => applyCommand(content, { revisions: [one], checkpoints: [] }),
-    emptyContent,
-  );
+  return revisions.reduce((content, one) => applyCommand(content, { revisions: [one], checkpoints: [] }), emptyContent);
 }
 
 const whole = contentOf(made('1-a'), made('2-b', '1-a', true));
@@ -45,8 +42,7 @@ function evidence(contents: Readonly<Record<string, Content>>, records = [record
   return { records, nodes, phones: [] };
 }
 
-const checkersOf = (violations: readonly { readonly checker: string }[]) =>
-  violations.map(({ checker }) => checker);
+const checkersOf = (violations: readonly { readonly checker: string }[]) => violations.map(({ checker }) => checker);
 
 test('equal nodes with every write break no promise', () => {
   const fine = evidence({ a1: whole, a2: whole, a3: whole, b1: whole });
@@ -75,9 +71,7 @@ test('a replaced revision that is still shown is a violation', () => {
 
 test('the nodes of another region do not count for a majority', () => {
   const foreign = { ...record, durableOn: ['a1', 'b1', 'b2'] };
-  expect(checkersOf(checkMajorities(evidence({ a1: whole, a2: whole, b1: whole }, [foreign])))).toEqual([
-    'majority',
-  ]);
+  expect(checkersOf(checkMajorities(evidence({ a1: whole, a2: whole, b1: whole }, [foreign])))).toEqual(['majority']);
 });
 
 test('nodes of one region with other sequences are a violation, nodes of two regions are not', () => {

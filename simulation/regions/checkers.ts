@@ -80,10 +80,7 @@ export function checkEquality({ nodes, phones }: RegionsEvidence): Violation[] {
     const message = `${first.name} alone shows ${onlyHere}; ${other.name} alone shows ${onlyThere}`;
     return [{ checker: 'convergence', message }];
   };
-  return [
-    ...nodes.flatMap((node) => differences(node, false)),
-    ...phones.flatMap((phone) => differences(phone, true)),
-  ];
+  return [...nodes.flatMap((node) => differences(node, false)), ...phones.flatMap((phone) => differences(phone, true))];
 }
 
 /**
@@ -92,9 +89,7 @@ export function checkEquality({ nodes, phones }: RegionsEvidence): Violation[] {
  */
 function shownLeaves({ documents }: Content, isOnlyLive: boolean): ReadonlySet<string> {
   const shown = [...documents].flatMap(([id, { bodies, graph }]) => {
-    const leaves = graph.leaves.filter((leaf) =>
-      leaf.deleted ? !isOnlyLive && !hasDerivedForm(leaf.revision) : true,
-    );
+    const leaves = graph.leaves.filter((leaf) => (leaf.deleted ? !isOnlyLive && !hasDerivedForm(leaf.revision) : true));
     return leaves.map((leaf) => {
       const mark = leaf === graph.leaves[0] ? 'winner' : 'leaf';
       const body = leaf.deleted ? 'deleted' : decoder.decode(bodies.get(leaf.revision)?.body);
@@ -111,10 +106,7 @@ export function checkBounds(
 ): Violation[] {
   if (!isCalm) return [{ checker: 'bounds', message: 'the regions never stop making revisions' }];
   const [first] = nodes;
-  const revisions = [...first!.content.documents.values()].reduce(
-    (sum, { graph }) => sum + graph.nodes.length,
-    0,
-  );
+  const revisions = [...first!.content.documents.values()].reduce((sum, { graph }) => sum + graph.nodes.length, 0);
   const most = revisionsPerEdit * records.length;
   return revisions <= most
     ? []

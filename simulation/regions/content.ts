@@ -26,13 +26,7 @@ import {
   pathOfDerived,
 } from '../../src/document/graph/revision-path.ts';
 import { hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
-import {
-  beforeAllStamps,
-  laterStampTime,
-  mergedStamp,
-  type Stamp,
-  type StampTime,
-} from '../../src/document/stamp.ts';
+import { beforeAllStamps, laterStampTime, mergedStamp, type Stamp, type StampTime } from '../../src/document/stamp.ts';
 import type { Checkpoint } from '../../src/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 
@@ -123,9 +117,7 @@ export function join(content: Content, told: ToldRevision): Content {
   const known = nodeOf(document.graph, revision);
   const isComplete = known !== undefined && (known.stored || !isLeaf(document.graph, revision));
   const isKnown = isComplete && !hasDerivedForm(revision);
-  const grown = isKnown
-    ? document.graph
-    : addPath(document.graph, path, { deleted, stored: true }, digest128).graph;
+  const grown = isKnown ? document.graph : addPath(document.graph, path, { deleted, stored: true }, digest128).graph;
   const graph = withParents(grown, told);
   const held = document.bodies.get(revision);
   const isStored = nodeOf(graph, revision)?.stored === true;
@@ -192,11 +184,7 @@ export function openRevisions(content: Content, wanted: NamedRevisions): readonl
 }
 
 /** Undefined: its body is not here. */
-export function told(
-  id: string,
-  { bodies, graph }: HeldDocument,
-  revision: Revision,
-): ToldRevision | undefined {
+export function told(id: string, { bodies, graph }: HeldDocument, revision: Revision): ToldRevision | undefined {
   const node = nodeOf(graph, revision);
   const held = bodies.get(revision);
   if (node !== undefined && held !== undefined) {
@@ -230,8 +218,7 @@ export function editedRevision(
   const winner = winnerOf(graph);
   const live = graph.leaves.filter((leaf) => !leaf.deleted).map(({ revision }) => revision);
   const isAllowed = base === undefined ? live.length === 0 && !deleted : isLeaf(graph, base);
-  const knowsAll =
-    sides === undefined || (live.length === sides.length && live.every((one) => sides.includes(one)));
+  const knowsAll = sides === undefined || (live.length === sides.length && live.every((one) => sides.includes(one)));
   if (!isAllowed || !knowsAll) return undefined;
   const parent = base ?? winner?.revision;
   const parents = parent === undefined ? [] : [parent, ...(sides ?? []).filter((side) => side !== parent)];

@@ -131,9 +131,7 @@ class Life {
 
   #commit(answer: (answer: Answer) => void): void {
     const request = { document: wholeContent, level: 'linearizable', after: 0, staleMsMax: 0 } as const;
-    this.#options.node.read(request, ({ kind }) =>
-      answer(kind === 'answered' ? { kind: 'done' } : this.#refusal()),
-    );
+    this.#options.node.read(request, ({ kind }) => answer(kind === 'answered' ? { kind: 'done' } : this.#refusal()));
   }
 
   #refusal(): Answer {

@@ -120,9 +120,7 @@ export class Regions {
   /** The contents of a region's nodes, or that of a phone. */
   #contentsOf(place: string): readonly Content[] {
     const replicas = this.regions.find(({ name }) => name === place)?.members ?? this.phones;
-    return replicas
-      .filter(({ name }) => regionOf(name) === place || name === place)
-      .map(({ content }) => content);
+    return replicas.filter(({ name }) => regionOf(name) === place || name === place).map(({ content }) => content);
   }
 
   /** Whatever the group's own checkers found. */

@@ -213,12 +213,7 @@ export class Replication {
   }
 
   /** Asks one end. `read` gives the result for the core, `later` if another question follows, or undefined for a failure. */
-  #ask(
-    effect: Working,
-    end: Ask,
-    question: Question,
-    read: (answer: Answer) => Finding | 'later' | undefined,
-  ): void {
+  #ask(effect: Working, end: Ask, question: Question, read: (answer: Answer) => Finding | 'later' | undefined): void {
     let isAnswered = false;
     const answered = (answer: Answer) => {
       if (isAnswered || !this.#isPresent(effect)) return;

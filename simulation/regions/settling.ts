@@ -61,13 +61,11 @@ export function settled(
     });
   if (settlement.kind !== 'merged') return [];
   let grown = graph;
-  return [settlement.revision, ...(settlement.further ?? [])].map(
-    ({ body, deleted, parents, revision, stamp }) => {
-      const made = madeRevision(grown, { id, revision, parents, deleted, body, stamp });
-      grown = addRevision(grown, { revision, parents, deleted, stored: true }).graph;
-      return made;
-    },
-  );
+  return [settlement.revision, ...(settlement.further ?? [])].map(({ body, deleted, parents, revision, stamp }) => {
+    const made = madeRevision(grown, { id, revision, parents, deleted, body, stamp });
+    grown = addRevision(grown, { revision, parents, deleted, stored: true }).graph;
+    return made;
+  });
 }
 
 function leafOf({ bodies, graph }: HeldDocument, revision: Revision): ResolvableLeaf {
@@ -85,10 +83,7 @@ function historyOf({ bodies, graph }: HeldDocument): History {
 }
 
 /** A planted bug: the side that arrived first gets the latest time. */
-function inOrderOfArrival(
-  { bodies }: HeldDocument,
-  leaves: readonly ResolvableLeaf[],
-): readonly ResolvableLeaf[] {
+function inOrderOfArrival({ bodies }: HeldDocument, leaves: readonly ResolvableLeaf[]): readonly ResolvableLeaf[] {
   const arrived = [...bodies.keys()];
   return leaves.map((leaf) => {
     const ms = arrived.length - arrived.indexOf(leaf.revision);

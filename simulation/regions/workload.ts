@@ -94,8 +94,7 @@ export class RegionsWorkload {
     const { world } = this.#options;
     const pauseMs = this.#isActive ? random.next() * offlineMsMax : lastSyncMs;
     world.after(microsecondsOf(pauseMs), () => {
-      for (let edits = this.#isActive ? random.between(0, 3) : 0; edits > 0; edits -= 1)
-        this.#editOn(phone, random);
+      for (let edits = this.#isActive ? random.between(0, 3) : 0; edits > 0; edits -= 1) this.#editOn(phone, random);
       const region = random.pick(this.#options.regions.regions);
       const node = random.pick(region.nodes);
       world.note(phone.name, 'copies', node.name);

@@ -99,8 +99,7 @@ export class RemovalNode {
     if (isNeeded && bug !== 'restart-unnoticed')
       return answer([{ database: '', place: 0, error: 'it was open', isNeeded }]);
     const tell = () => {
-      if (question.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way')
-        this.after(drainPauseMs, tell);
+      if (question.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way') this.after(drainPauseMs, tell);
       else answer([{ database, place: this.feed.length }]);
     };
     tell();
@@ -110,9 +109,7 @@ export class RemovalNode {
   #copied(from: string): Extent {
     const { bug } = this.#around;
     const { passedOver = [], place = 0 } = this.#copies.get(from) ?? {};
-    const missing = passedOver.filter((write) =>
-      bug === 'no-second-look' ? !this.has(write) : !this.#take(write),
-    );
+    const missing = passedOver.filter((write) => (bug === 'no-second-look' ? !this.has(write) : !this.#take(write)));
     if (missing.length === 0 || bug === 'passed-over-forgotten') return { database, place };
     const text = `lacks ${missing.length} documents`;
     return { database, place: 0, error: text, passedOver: { text, isMissing: true } };

@@ -79,8 +79,7 @@ class RemovalRun {
     for (const node of members) if (!node.isUp) node.start();
     this.#writePauseMsMax = 2_000;
     this.#wait(attemptMsMax + closedMs);
-    for (const { gate, name } of members)
-      if (gate.isClosed) this.#report('availability', `${name} refuses writes`);
+    for (const { gate, name } of members) if (gate.isClosed) this.#report('availability', `${name} refuses writes`);
     this.#writePauseMsMax = 40;
     while (members.size > 1 && this.#violations.length === 0) this.#mustBeRemovable(this.#anyMember());
     return this.#violations;
@@ -120,9 +119,7 @@ class RemovalRun {
     const { members, random } = this.#around;
     this.#attempts += 1;
     const change = (answeredAt: number | undefined, tell: (result: RemovalResults['remove']) => void) => {
-      const fate = this.#isCalm
-        ? 'removed'
-        : random.pick(['removed', 'removed', 'refused', 'unknown'] as const);
+      const fate = this.#isCalm ? 'removed' : random.pick(['removed', 'removed', 'refused', 'unknown'] as const);
       const result = this.#isChanging || members.size === 1 || !members.has(leaving) ? 'refused' : fate;
       if (result !== 'removed') leader.after(random.between(1, 300), () => tell(result));
       if (result === 'refused' || (result === 'unknown' && random.chance(0.3))) return;
@@ -162,14 +159,10 @@ class RemovalRun {
     world.note('nemesis', fault, node.name);
     if (fault === 'crash') {
       node.crash();
-      this.#within(
-        random.pick([100, 100, 1_000, 8_000]),
-        () => !node.isUp && members.has(node) && node.start(),
-      );
+      this.#within(random.pick([100, 100, 1_000, 8_000]), () => !node.isUp && members.has(node) && node.start());
     } else if (fault === 'cut') network.partition([[node.name], names.filter((name) => name !== node.name)]);
     // The streams between nodes never deliver a message twice.
-    else if (fault === 'bad lines')
-      network.setEveryCondition({ ...badLink(random), duplication: 0, loss: 0.03 });
+    else if (fault === 'bad lines') network.setEveryCondition({ ...badLink(random), duplication: 0, loss: 0.03 });
     else {
       network.partition([names]);
       network.setEveryCondition(calmLink);

@@ -33,10 +33,7 @@ export class Watch {
     const revisions = replica.revisions(reach.place);
     const present = new Set(revisions);
     this.#within.set(reach, revisions);
-    this.#upTo.set(
-      reach.sequence,
-      this.#upTo.get(reach.sequence)?.filter((each) => present.has(each)) ?? revisions,
-    );
+    this.#upTo.set(reach.sequence, this.#upTo.get(reach.sequence)?.filter((each) => present.has(each)) ?? revisions);
   }
 
   /** No revision enters another database than the one to which it was written. */

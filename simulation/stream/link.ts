@@ -105,9 +105,7 @@ export class Link {
       const written = this.target.commit(replica, taken);
       const tally = { checked: rows.length, missing: written, written, passedOver: 0 };
       const hasFailed = isDiskFull && bug !== 'failed-write-counted';
-      this.#tell(
-        hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, tally },
-      );
+      this.#tell(hasFailed ? { kind: 'failed', task, reason: 'full disk' } : { kind: 'written', task, tally });
     });
   }
 
@@ -124,8 +122,7 @@ export class Link {
 
   #replica(database: string): Replica {
     const replica = this.target.replicas.get(database);
-    if (replica === undefined)
-      throw new Error(`work for ${database}, which ${this.target.name} does not have`);
+    if (replica === undefined) throw new Error(`work for ${database}, which ${this.target.name} does not have`);
     return replica;
   }
 

@@ -4,13 +4,7 @@
  */
 
 import { ChangedDatabases } from '../../src/multi-leader/core/changed-databases.ts';
-import type {
-  Batch,
-  BatchQuestion,
-  News,
-  NewsQuestion,
-  StreamPace,
-} from '../../src/multi-leader/core/stream-model.ts';
+import type { Batch, BatchQuestion, News, NewsQuestion, StreamPace } from '../../src/multi-leader/core/stream-model.ts';
 import type { Network } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type World } from '../world.ts';
@@ -136,8 +130,7 @@ export class Region {
   read({ database, since, size }: BatchQuestion): Batch<Rows> | undefined {
     const replica = this.#replicas.get(database);
     if (replica === undefined) return undefined;
-    const isTrusted =
-      this.#around.bug === 'forgetting-unnoticed' && since?.end.incarnation === replica.incarnation;
+    const isTrusted = this.#around.bug === 'forgetting-unnoticed' && since?.end.incarnation === replica.incarnation;
     const after = since !== undefined && (isTrusted || replica.confirms(since)) ? since.place : 0;
     return this.#batch(replica, after, rowsMax[size]);
   }

@@ -51,9 +51,7 @@ export class Replica {
 
   /** The revisions of the documents up to this place of the feed. */
   revisions(through = this.#place): Rows {
-    return [...this.#documents.values()].flatMap(({ place, revisions }) =>
-      place <= through ? revisions : [],
-    );
+    return [...this.#documents.values()].flatMap(({ place, revisions }) => (place <= through ? revisions : []));
   }
 
   /** Whether the feed still has everything that it had when a reader came so far. */

@@ -57,13 +57,9 @@ function checkEquality(world: World, regions: Regions): void {
     for (const [database, { end }] of source.replicas) {
       const progress = reader.progress(database, world.now() / 1_000);
       const { error, lagMs, pending, through = '0' } = progress;
-      if (error === undefined && lagMs === 0 && pending === 0 && Number.parseInt(through, 10) === end.place)
-        continue;
+      if (error === undefined && lagMs === 0 && pending === 0 && Number.parseInt(through, 10) === end.place) continue;
       const shown = JSON.stringify(progress);
-      watch.report(
-        'progress',
-        `${target.name} shows ${shown} for ${database} of ${source.name} at ${end.place}`,
-      );
+      watch.report('progress', `${target.name} shows ${shown} for ${database} of ${source.name} at ${end.place}`);
     }
   }
 }
@@ -88,8 +84,7 @@ function checkNewLeader(world: World, regions: Regions): void {
   regions.write(other!, [...other!.replicas.values()][0]!, ['missed']);
   settle(world, regions);
   const compared = watch.compared - before;
-  if (compared > regions.links.length)
-    watch.report('cost', `${compared} revisions were compared for one write`);
+  if (compared > regions.links.length) watch.report('cost', `${compared} revisions were compared for one write`);
 }
 
 /** Large attachments in one database and an import into a second one do not hold up the others. */

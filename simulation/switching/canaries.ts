@@ -81,8 +81,7 @@ export const switchingBugs = {
     needsAbsence: true,
   },
   'old-edits-dropped': {
-    explanation:
-      'a single leader acknowledges the edits of a phone, and drops those that do not continue a leaf',
+    explanation: 'a single leader acknowledges the edits of a phone, and drops those that do not continue a leaf',
     checker: 'durability',
     needsAbsence: true,
   },

@@ -36,8 +36,7 @@ export class Copies {
     const { node, now } = this.#life;
     const { members, placement, switching } = node.catalog;
     const prepared = switching?.prepared;
-    if (isLogged(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0)))
-      return;
+    if (isLogged(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0))) return;
     this.#round = { prepared, until: now + roundMs };
     this.#followRegion(() => undefined);
     if (switching === undefined || switching.closed !== undefined) return;
@@ -57,8 +56,7 @@ export class Copies {
       const { copy, name, own } = node;
       const isFollower = node.headOf(name) !== name;
       const landmarks = question.op === 'end' ? copy && own.landmarksIn(copy) : undefined;
-      if (isMeant())
-        answer({ own: own.held, copy: copy?.held, isFollower, bytes: own.feed.length, landmarks });
+      if (isMeant()) answer({ own: own.held, copy: copy?.held, isFollower, bytes: own.feed.length, landmarks });
     };
     life.when(
       () => node.applied >= (question.op === 'standing' ? identity : question.closed),
@@ -82,8 +80,7 @@ export class Copies {
         return;
       }
       case 'reach':
-        if (isLogged(node.catalog.placement))
-          this.#life.when(() => node.own.held.place >= question.at.place, tell);
+        if (isLogged(node.catalog.placement)) this.#life.when(() => node.own.held.place >= question.at.place, tell);
         else if (node.own.incarnation === question.at.incarnation) this.#followRegion(tell);
         else if (node.copy?.held.place === question.at.place) tell();
         else this.#copyBase(tell);
@@ -91,10 +88,7 @@ export class Copies {
   }
 
   /** Without a place the base takes what there is, as long as it is not sealed. */
-  #gather(
-    { incarnation, node, place }: Omit<FeedEnd, 'place'> & { readonly place?: number },
-    done: () => void,
-  ) {
+  #gather({ incarnation, node, place }: Omit<FeedEnd, 'place'> & { readonly place?: number }, done: () => void) {
     const { writes } = this.#life;
     const { identity } = this.#life.node.catalog;
     const since = this.#gathered.get(incarnation) ?? 0;

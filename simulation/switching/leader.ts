@@ -80,9 +80,7 @@ export class Leader {
   #view(identity: number): SwitchResults<Placement>['look'] {
     const { leads, node, now } = this.#life;
     const state = node.catalog.switching;
-    return leads && state && node.catalog.identity === identity
-      ? { ...this.#situation(), now, state }
-      : undefined;
+    return leads && state && node.catalog.identity === identity ? { ...this.#situation(), now, state } : undefined;
   }
 
   #situation(): Omit<Situation, 'to'> {
@@ -91,11 +89,7 @@ export class Leader {
     return { from: catalog.placement, leader: name, members };
   }
 
-  #ask(
-    identity: number,
-    { nodes, question, timeoutMs }: Asking,
-    resume: (standings: Standings) => void,
-  ): void {
+  #ask(identity: number, { nodes, question, timeoutMs }: Asking, resume: (standings: Standings) => void): void {
     const life = this.#life;
     const { bug, world } = life.node.around;
     const standings = new Map<string, Standing>();
@@ -110,8 +104,7 @@ export class Leader {
     if (question.op === 'shut') this.#feeds.clear();
     const hear = (node: string, { landmarks, ...standing }: Told) => {
       const { incarnation } = standing.own;
-      if (landmarks !== undefined && !isOver)
-        this.#feeds.set(incarnation, { incarnation, chapters: [], landmarks });
+      if (landmarks !== undefined && !isOver) this.#feeds.set(incarnation, { incarnation, chapters: [], landmarks });
       standings.set(node, standing);
       this.#heard.set(node, standing);
       if (standings.size === nodes.length) end();

@@ -128,9 +128,7 @@ export class SwitchingNode {
     const holds = isHolder(catalog.placement, this.name);
     const heir = { own: this.own.held, copy: this.copy?.held, isHolder: holds };
     const succession = successionOf(heir, catalog.beginning!);
-    const taken = { replica: this.own, copy: this.copy, nothing: origins.get(catalog.identity) }[
-      succession.takes
-    ];
+    const taken = { replica: this.own, copy: this.copy, nothing: origins.get(catalog.identity) }[succession.takes];
     if (holds && taken === undefined) return false;
     world.note(this.name, 'succeeds', succession);
     if (succession.takes !== 'replica' && succession.old === 'moves_in' && bug !== 'late-replica-deleted')
@@ -177,9 +175,7 @@ export class Life {
   /** Whether this node leads, and has applied all commands of earlier leaders. */
   get leads(): boolean {
     const { applied, machine } = this.node;
-    return (
-      machine.isLeader() && machine.applied()!.epochTerm === machine.term() && applied === this.#committed
-    );
+    return machine.isLeader() && machine.applied()!.epochTerm === machine.term() && applied === this.#committed;
   }
 
   after(delayMs: number, work: () => void): void {
@@ -209,9 +205,7 @@ export class Life {
     const { around, name } = this.node;
     if (to === name) return serve(this, hear);
     const answer = (told: Told) =>
-      around.send(to, name, { kind, isAnswer: true, content: told }, () =>
-        this.process.run(() => hear(told)),
-      );
+      around.send(to, name, { kind, isAnswer: true, content: told }, () => this.process.run(() => hear(told)));
     around.send(name, to, { kind, isAnswer: false, content }, () =>
       around.nodes.get(to)!.run((life) => serve(life, answer)),
     );

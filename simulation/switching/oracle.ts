@@ -55,16 +55,10 @@ export class SwitchingOracle implements Witness {
 
   applied({ name, own }: SwitchingNode, link: Link): void {
     const { identity, members, placement } = link.catalog;
-    if (
-      identity === link.number &&
-      isHolder(placement, name) &&
-      !isSame(own.feed, this.#origins.get(identity)!.feed)
-    )
+    if (identity === link.number && isHolder(placement, name) && !isSame(own.feed, this.#origins.get(identity)!.feed))
       this.report('equality', `${name} begins the database ${identity} with another feed`);
     const late = link.command.kind === 'late' ? link.command.revisions : [];
-    const winner = late.find(
-      ({ document, id }) => own.leaves(document)[0]?.id === id && !this.#offered.has(id),
-    );
+    const winner = late.find(({ document, id }) => own.leaves(document)[0]?.id === id && !this.#offered.has(id));
     if (isLogged(placement) && winner !== undefined && !this.#origins.get(identity)!.has(winner.id))
       this.report('linearizability', `the late write ${winner.id} wins at ${name}`);
     if (link.number <= (this.latest?.number ?? 0)) return;
@@ -85,9 +79,7 @@ export class SwitchingOracle implements Witness {
       .slice(0, before)
       .find(
         (write) =>
-          !own.has(write.id) &&
-          (isLogged(placement) || isLogged(write.catalog.placement)) &&
-          !this.#isLate(write),
+          !own.has(write.id) && (isLogged(placement) || isLogged(write.catalog.placement)) && !this.#isLate(write),
       );
     if (missed !== undefined && !this.#absences.has(`${identity} ${name}`))
       this.report('linearizability', `a read at ${name} lacks the write ${missed.id}`);
@@ -120,8 +112,7 @@ export class SwitchingOracle implements Witness {
       for (const [identity, origin] of this.#origins)
         if (identity > write.catalog.identity && !origin.has(write.id) && !this.#isLate(write))
           this.report('durability', `the database ${identity} began without ${words}`);
-      for (const { name, own } of holders)
-        if (!own.has(write.id)) this.report('durability', `${name} lacks ${words}`);
+      for (const { name, own } of holders) if (!own.has(write.id)) this.report('durability', `${name} lacks ${words}`);
     }
     for (const { catalog, name, own } of holders)
       if (isLogged(catalog.placement) && !isSame(own.feed, holders[0]!.own.feed))

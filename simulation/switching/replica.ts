@@ -80,8 +80,7 @@ export class Replica {
   add(revisions: readonly Revision[], isLeaderless = false): void {
     for (const revision of revisions) {
       const isNews = !this.has(revision.id);
-      if (this.#isGrave(revision.document) && (isNews || !isLeaderless))
-        this.copy(this.revisionsOf(revision.document));
+      if (this.#isGrave(revision.document) && (isNews || !isLeaderless)) this.copy(this.revisionsOf(revision.document));
       if (isNews) this.#append(revision);
     }
   }
@@ -94,8 +93,7 @@ export class Replica {
   /** Forgets the documents that have only tombstones as leaves, and no row after this place. Returns their names. */
   forgetThrough(horizon: number): readonly string[] {
     const dead = [...this.#documents].filter(
-      ([name, { leaves, place }]) =>
-        place <= horizon && leaves[0]?.isDeletion === true && !this.#isGrave(name),
+      ([name, { leaves, place }]) => place <= horizon && leaves[0]?.isDeletion === true && !this.#isGrave(name),
     );
     for (const [, { leaves }] of dead) this.#append({ ...leaves[0]!, isGrave: true });
     return dead.map(([name]) => name);
@@ -175,9 +173,7 @@ export class Replica {
     this.#ids.add(row.id);
     if (row.isBranch) return;
     document.parents.add(row.parent);
-    document.leaves = [...document.leaves, row]
-      .filter(({ id }) => !document.parents.has(id))
-      .sort(winnerFirst);
+    document.leaves = [...document.leaves, row].filter(({ id }) => !document.parents.has(id)).sort(winnerFirst);
   }
 }
 

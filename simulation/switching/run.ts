@@ -138,8 +138,7 @@ class SwitchingRun {
     this.#repeat(600, () => this.#phase === 'faults' && this.#operate());
     this.#repeat(2_000, () => this.#strike());
     if (profile.hasAbsences) this.#repeat(400, () => this.#comeAndGo());
-    for (const [at, phone] of this.#phones.entries())
-      this.#repeat(1_000 * 2 ** at, () => this.#comeOnline(phone));
+    for (const [at, phone] of this.#phones.entries()) this.#repeat(1_000 * 2 ** at, () => this.#comeOnline(phone));
     this.oracle.onNews = (link) => this.#strikeAt(link);
     this.#wait(seconds * 1_000);
 
@@ -180,8 +179,7 @@ class SwitchingRun {
     const { world } = this.around;
     const restMs = 1_000 * 2 ** (this.#catalog.switching?.tries ?? 0);
     world.runUntil(world.now() + microsecondsOf(restMs + switchMsMax), () => isReached(this.#catalog));
-    if (!isReached(this.#catalog))
-      this.oracle.report('liveness', `${failure}: ${JSON.stringify(this.#catalog)}`);
+    if (!isReached(this.#catalog)) this.oracle.report('liveness', `${failure}: ${JSON.stringify(this.#catalog)}`);
     return isReached(this.#catalog);
   }
 
@@ -191,8 +189,7 @@ class SwitchingRun {
 
   #write(): void {
     // Without faults only the writes that meet a gate are of interest.
-    if (this.#phase === 'calm' && this.#catalog.switching?.closed === undefined && this.#random.chance(0.9))
-      return;
+    if (this.#phase === 'calm' && this.#catalog.switching?.closed === undefined && this.#random.chance(0.9)) return;
     const isPassing = this.#phones.length > 0 && this.#random.chance(0.6);
     const draft = isPassing ? this.#passingDraft() : this.#draft(this.#random.pick(documents));
     this.#likelyNode().run(({ writes }) =>
@@ -270,8 +267,7 @@ class SwitchingRun {
   #operate(): void {
     const { members, switching } = this.#catalog;
     if (switching === undefined) this.#atLeader(({ leader }) => leader.prepare(this.#anyPlacement(members)));
-    else if (this.#random.chance(switching.tries > 0 ? 0.4 : 0.05))
-      this.#atLeader(({ leader }) => leader.cancel());
+    else if (this.#random.chance(switching.tries > 0 ? 0.4 : 0.05)) this.#atLeader(({ leader }) => leader.cancel());
   }
 
   #anyPlacement(members: readonly string[]): Placement {
@@ -286,9 +282,7 @@ class SwitchingRun {
     const roundTripMs = 2 * this.#options.profile.line.delayMsMax;
     if (command.kind === 'close') for (const _ of this.#nodes) this.#after(0, () => this.#write());
     if (command.kind === 'close' && this.#random.chance(0.6))
-      this.#after(this.#random.pick([0, this.#random.between(0, 10 + 6 * roundTripMs)]), () =>
-        this.#strike(),
-      );
+      this.#after(this.#random.pick([0, this.#random.between(0, 10 + 6 * roundTripMs)]), () => this.#strike());
     if (command.kind === 'succeed' && this.#random.chance(0.5)) this.#after(0, () => this.#strike('cut'));
   }
 
@@ -337,10 +331,7 @@ class SwitchingRun {
 
   #connect(): void {
     const isAlone = (name: string) => name === this.#cutOff || name === this.#away;
-    const groups = [
-      this.#names.filter((name) => !isAlone(name)),
-      ...this.#names.filter(isAlone).map((name) => [name]),
-    ];
+    const groups = [this.#names.filter((name) => !isAlone(name)), ...this.#names.filter(isAlone).map((name) => [name])];
     for (const network of this.#networks) network.partition(groups);
   }
 

@@ -101,8 +101,7 @@ export class Writes {
     }
     if (isLogged(catalog.placement) || node.headOf(name) !== name) return;
     for (const other of catalog.members)
-      if (other !== name && node.headOf(other) === other && isHolder(catalog.placement, other))
-        this.#push(other);
+      if (other !== name && node.headOf(other) === other && isHolder(catalog.placement, other)) this.#push(other);
     this.#forget();
   }
 
@@ -172,12 +171,7 @@ export class Writes {
     const writer = isLogged(catalog.placement) ? leader && nameOf(leader) : this.#life.node.headOf(name);
     if (writer === name) return this.#pass(writing, answer);
     if (writer === undefined || !mayForward) return answer({ kind: 'refused' });
-    this.#life.request(
-      writer,
-      ['forward', writing],
-      ({ writes }, back) => writes.#begin(writing, false, back),
-      answer,
-    );
+    this.#life.request(writer, ['forward', writing], ({ writes }, back) => writes.#begin(writing, false, back), answer);
   }
 
   #pass(writing: Writing, answer: Answer): void {
@@ -194,9 +188,7 @@ export class Writes {
     this.#passed += 1;
     const { identity, placement } = catalog;
     if (isLogged(placement))
-      return life.propose({ ...writing, identity }, (outcome) =>
-        end(outcome === 'applied' ? 'acknowledged' : outcome),
-      );
+      return life.propose({ ...writing, identity }, (outcome) => end(outcome === 'applied' ? 'acknowledged' : outcome));
     const revisions = writing.kind === 'write' ? [own.revisionOf(writing.draft)] : writing.revisions;
     if (isPulled(placement))
       return this.store(identity, revisions, (isStored) => end(isStored ? 'acknowledged' : 'refused'));

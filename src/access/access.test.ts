@@ -209,8 +209,7 @@ describe('guessing', () => {
   test('does not disturb those who are signed in already', async () => {
     const { access, login } = await openAccess();
     const { setCookie } = await access.openSession('root', 'toor', 'a');
-    for (let guess = 0; guess < 10; guess += 1)
-      await login(basic('root', `guess ${guess}`)).catch(() => undefined);
+    for (let guess = 0; guess < 10; guess += 1) await login(basic('root', `guess ${guess}`)).catch(() => undefined);
     expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root' });
     expect(await login(cookieOf(setCookie))).toMatchObject({ name: 'root' });
   });

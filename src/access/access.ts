@@ -113,8 +113,7 @@ export async function createAccess(context: AccessContext): Promise<Access> {
       ? (name, password) => logins.check({ name, password }, `session of ${name}`, 'basic')
       : undefined,
     // Only users who have signed in reach these hooks.
-    hash: (password, by) =>
-      slowWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
+    hash: (password, by) => slowWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
   });
   const byCookie = (credentials: Credentials) => accountOfCookie(credentials, cookies, accounts.find, clock);
   const client = (credentials: Credentials, session: { readonly account: Account } | undefined) => {
@@ -124,14 +123,12 @@ export async function createAccess(context: AccessContext): Promise<Access> {
   };
   // The rules of databases know people by their names, so a token with an admin's name would pass for that admin there.
   const unlessAdmin = (person: Principal) => {
-    if (tokens?.hasPlainNames && admins.find(person.name ?? ''))
-      throw badToken('it has the name of a server admin');
+    if (tokens?.hasPlainNames && admins.find(person.name ?? '')) throw badToken('it has the name of a server admin');
     return person;
   };
   return {
     authenticate(credentials) {
-      if (credentials.peerProof !== undefined && proofs !== undefined)
-        return provenPeer(credentials, proofs, context);
+      if (credentials.peerProof !== undefined && proofs !== undefined) return provenPeer(credentials, proofs, context);
       const { authorization = '', remoteAddress } = credentials;
       if (tokens !== undefined && /^bearer( |$)/i.test(authorization)) {
         const person = tokens.check(authorization.slice('bearer'.length).trim(), remoteAddress);
@@ -203,8 +200,7 @@ function provenPeer(credentials: Credentials, proofs: PeerProofs, { tooOldPeers 
 
 function principalOnBehalfOf(text: string): Principal {
   const principal = parseOnBehalfOf(text);
-  if (principal === undefined)
-    throw failure('unauthorized', 'The peer does not say on whose behalf it asks.');
+  if (principal === undefined) throw failure('unauthorized', 'The peer does not say on whose behalf it asks.');
   return principal;
 }
 

@@ -35,10 +35,7 @@ export function principalOf(account: Account, by: 'basic' | 'cookie'): Principal
 }
 
 /** See `Access.present`. */
-export function presentPrincipal(
-  principal: Principal,
-  find: (name: string) => Account | undefined,
-): Principal {
+export function presentPrincipal(principal: Principal, find: (name: string) => Account | undefined): Principal {
   const origin = origins.get(principal);
   if (origin === undefined) return principal;
   const account = find(origin.account.name);

@@ -121,8 +121,7 @@ export async function openAdmins(context: AdminsContext): Promise<Admins> {
         return;
       }
       checkAdmin(name, password);
-      const isNothingNew =
-        own !== undefined && find(name) === own && (await verifyPassword(password, own.hash));
+      const isNothingNew = own !== undefined && find(name) === own && (await verifyPassword(password, own.hash));
       if (isNothingNew) return;
       const hash = hashFromText(password) ?? (await context.hash(password));
       await settings.write([

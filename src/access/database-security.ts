@@ -19,8 +19,7 @@ const nobody: SecurityGroup = { names: [], roles: [] };
 
 /** @throws TercetError `unauthorized`, as CouchDB does, even for a user who has signed in */
 export function requireAdmin(principal: Person): void {
-  if (!principal.isAdmin)
-    throw failure('unauthorized', 'You are not a server admin.', { subcode: 'not_admin' });
+  if (!principal.isAdmin) throw failure('unauthorized', 'You are not a server admin.', { subcode: 'not_admin' });
 }
 
 /** @throws TercetError `unauthorized` for anonymous requests, `forbidden` for others */
@@ -76,8 +75,7 @@ export function rightOf(person: Person, security: SecurityObject): Right {
 /** The right that `_security` gives to a name and its roles, without the right that everybody has in a public database. */
 export function givenRight(person: NameAndRoles, security: SecurityObject): Right {
   if (belongs(person, security.admins)) return 'admin';
-  if (!belongs(person, security.members))
-    return belongs(person, groupIn(security.tercet_readers)) ? 'read' : 'none';
+  if (!belongs(person, security.members)) return belongs(person, groupIn(security.tercet_readers)) ? 'read' : 'none';
   // A tool that knows only `members` removes a manager there. So a name or role counts only if both groups have it.
   const { names, roles } = security.members;
   const asMember = {
@@ -113,9 +111,7 @@ export function groupIn(value: unknown): SecurityGroup {
 }
 
 function belongs({ name, roles }: NameAndRoles, group: SecurityGroup): boolean {
-  return (
-    (name !== undefined && group.names.includes(name)) || roles.some((role) => group.roles.includes(role))
-  );
+  return (name !== undefined && group.names.includes(name)) || roles.some((role) => group.roles.includes(role));
 }
 
 function refusal(principal: Principal, subcode: Subcode, toAnonymous: string, toKnown: string): TercetError {

@@ -49,10 +49,7 @@ export function editorTokens(
       const isPerson = kind === 'tercet-person';
       const account = isPerson ? undefined : find(who);
       const wanted = sign(isPerson ? ofPerson(who) : ofAccount(account), end, path);
-      if (
-        !timingSafeEqual(wanted, Buffer.from(signature, 'base64url')) ||
-        (!isPerson && account === undefined)
-      )
+      if (!timingSafeEqual(wanted, Buffer.from(signature, 'base64url')) || (!isPerson && account === undefined))
         throw failure('unauthorized', 'The token is not valid for this document.', {
           subcode: 'invalid_token',
         });

@@ -22,10 +22,7 @@ const curves = ['P-256', 'P-384', 'P-521', 'Ed25519'];
 export function isSafeAddress(text: string): boolean {
   if (!URL.canParse(text)) return false;
   const { hostname, password, protocol, username } = new URL(text);
-  return (
-    `${username}${password}` === '' &&
-    (protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname)))
-  );
+  return `${username}${password}` === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname)));
 }
 
 /** Leaves out keys of other kinds, because providers list their keys for encryption too. @throws Error that says what is wrong */
@@ -51,9 +48,7 @@ function publicSigningKey(key: unknown): object | undefined {
     const isStrong =
       (read.asymmetricKeyDetails?.modulusLength ?? 0) >= rsaBitsMin || curves.includes(material.crv ?? '');
     // Ed25519 has two names, and a key may have the other one than its tokens.
-    return isStrong
-      ? { ...material, kid: key.kid, alg: material.kty === 'OKP' ? undefined : key.alg }
-      : undefined;
+    return isStrong ? { ...material, kid: key.kid, alg: material.kty === 'OKP' ? undefined : key.alg } : undefined;
   } catch {
     // Node cannot read a shared secret or a damaged key as a public key.
     return undefined;
@@ -84,9 +79,7 @@ async function discover(issuer: string, download: Download): Promise<string> {
   if (named !== issuer) throw new Error(`${url} names the issuer ${JSON.stringify(named)?.slice(0, 200)}`);
   // A provider elsewhere must not send the node to the plain ports of its own machine.
   const isSafe =
-    typeof keys === 'string' &&
-    isSafeAddress(keys) &&
-    (/^https:/i.test(keys) || isLoopback(new URL(url).hostname));
+    typeof keys === 'string' && isSafeAddress(keys) && (/^https:/i.test(keys) || isLoopback(new URL(url).hostname));
   if (!isSafe) throw new Error(`${url} has no https:// URL as "jwks_uri"`);
   return keys;
 }

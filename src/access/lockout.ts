@@ -28,8 +28,7 @@ interface Entry {
 export function openLockout(clock: Clock) {
   const entries = new BoundedMap<string, Entry>(entriesMax);
   // A guessed name may be as long as a header, so only its digest is kept.
-  const keyOf = (name: string, address: string) =>
-    createHash('sha256').update(`${address} ${name}`).digest('base64');
+  const keyOf = (name: string, address: string) => createHash('sha256').update(`${address} ${name}`).digest('base64');
   const current = (key: string) => {
     const entry = entries.get(key);
     return entry !== undefined && clock.monotonic() - entry.lastAt < forgetAfterMs ? entry : undefined;

@@ -48,9 +48,7 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
     if (waitMs > 0) throw lockedOut(waitMs);
     lockout.begin(name, address);
     const place = `${address} ${name}`;
-    const asker: Asker = places.has(place)
-      ? { kind: 'familiar', who: name }
-      : { kind: 'stranger', who: address };
+    const asker: Asker = places.has(place) ? { kind: 'familiar', who: name } : { kind: 'stranger', who: address };
     const isRight = await verify(asker, password, account?.hash ?? nobodysHash).catch((error: unknown) => {
       // The password was never checked, so this was no wrong guess.
       lockout.withdraw(name, address);

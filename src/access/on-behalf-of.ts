@@ -25,9 +25,7 @@ export function formatOnBehalfOf(principal: Principal): string {
   const { name, roles, isAdmin, isPeer, untilMs } = principal;
   // Earlier releases refuse a way that they do not know. `untilMs` tells the others that it was a token.
   const by = principal.by === 'token' ? 'basic' : principal.by;
-  const text = Buffer.from(JSON.stringify({ name, roles, isAdmin, isPeer, by, untilMs })).toString(
-    'base64url',
-  );
+  const text = Buffer.from(JSON.stringify({ name, roles, isAdmin, isPeer, by, untilMs })).toString('base64url');
   formatted.set(principal, text);
   return text;
 }

@@ -25,8 +25,7 @@ describe('hashing', () => {
   test('a hash accepts its password and nothing else', async () => {
     const hash = await hashPassword('señor 🔑', cheap);
     expect(await verifyPassword('señor 🔑', hash)).toBe(true);
-    for (const wrong of ['', 'senor 🔑', 'señor 🔑 ', 'señor'])
-      expect(await verifyPassword(wrong, hash)).toBe(false);
+    for (const wrong of ['', 'senor 🔑', 'señor 🔑 ', 'señor']) expect(await verifyPassword(wrong, hash)).toBe(false);
   });
 
   test('equal passwords get different hashes', async () => {
@@ -75,15 +74,12 @@ describe('documents from CouchDB', () => {
     expect(await verifyPassword('relax', hash)).toBe(true);
   });
 
-  test.each([['simple'], [undefined]])(
-    'one round of SHA-1 is checked under the scheme %j',
-    async (scheme) => {
-      const sha = createHash('sha1').update(`relax${couchdb33.salt}`).digest('hex');
-      const hash = parseHash({ password_scheme: scheme, password_sha: sha, salt: couchdb33.salt })!;
-      expect(await verifyPassword('relax', hash)).toBe(true);
-      expect(await verifyPassword('stress', hash)).toBe(false);
-    },
-  );
+  test.each([['simple'], [undefined]])('one round of SHA-1 is checked under the scheme %j', async (scheme) => {
+    const sha = createHash('sha1').update(`relax${couchdb33.salt}`).digest('hex');
+    const hash = parseHash({ password_scheme: scheme, password_sha: sha, salt: couchdb33.salt })!;
+    expect(await verifyPassword('relax', hash)).toBe(true);
+    expect(await verifyPassword('stress', hash)).toBe(false);
+  });
 
   test('a simple hash that CouchDB has put pbkdf2 over is checked', async () => {
     const sha = createHash('sha1').update(`relax${couchdb33.salt}`).digest('hex');

@@ -156,8 +156,7 @@ export function parseHash(document: JsonObject): PasswordHash | undefined {
       const iterations = wholeNumber(document.iterations, hashIterationsMax);
       // CouchDB before 3.4 did not name the function and always used SHA-1.
       const prf = document.pbkdf2_prf ?? 'sha';
-      const digest =
-        typeof prf === 'string' && Object.hasOwn(digestOfPrf, prf) ? digestOfPrf[prf] : undefined;
+      const digest = typeof prf === 'string' && Object.hasOwn(digestOfPrf, prf) ? digestOfPrf[prf] : undefined;
       return iterations && digest ? { kind: scheme, ...derived, iterations, digest } : undefined;
     }
     case 'scrypt': {
@@ -173,13 +172,9 @@ export function parseHash(document: JsonObject): PasswordHash | undefined {
 }
 
 function parseKey(text: unknown): Buffer | undefined {
-  return typeof text === 'string' && /^([0-9a-f]{2}){16,64}$/i.test(text)
-    ? Buffer.from(text, 'hex')
-    : undefined;
+  return typeof text === 'string' && /^([0-9a-f]{2}){16,64}$/i.test(text) ? Buffer.from(text, 'hex') : undefined;
 }
 
 function wholeNumber(value: unknown, max: number): number | undefined {
-  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max
-    ? value
-    : undefined;
+  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max ? value : undefined;
 }

@@ -66,18 +66,14 @@ export function peerProofs(secret: string, clock: Clock, noncesMax = noncesMaxDe
       if (Math.abs(differenceMs) > windowMs) return { kind: 'clocks_differ', differenceMs };
       const waitMs = startedAt() - Number(time);
       if (waitMs > 0) return { kind: 'before_start', waitMs };
-      return nonces.isFirst(claim, Number(time), clock.now())
-        ? { kind: 'proven', node }
-        : { kind: 'refused' };
+      return nonces.isFirst(claim, Number(time), clock.now()) ? { kind: 'proven', node } : { kind: 'refused' };
     },
   };
 }
 
 function sign(secret: string, claim: string, { method, target, onBehalfOf }: ProvenRequest): Buffer {
   const behalf = onBehalfOf === undefined ? '' : `\n${onBehalfOf}`;
-  return createHmac('sha256', `tercet peer ${secret}`)
-    .update(`${claim}\n${method}\n${target}${behalf}`)
-    .digest();
+  return createHmac('sha256', `tercet peer ${secret}`).update(`${claim}\n${method}\n${target}${behalf}`).digest();
 }
 
 /** Remembers nonces in two generations, each of at most `noncesMax`, so that forgetting means dropping one set. */

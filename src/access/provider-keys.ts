@@ -90,8 +90,7 @@ export class ProviderKeys extends BackgroundTask {
     }
     await this.idle();
     const found = await look();
-    const isForeign =
-      this.#trouble === undefined && this.current !== undefined && this.#search?.keyId === keyId;
+    const isForeign = this.#trouble === undefined && this.current !== undefined && this.#search?.keyId === keyId;
     if (found !== undefined || isForeign) return found;
     throw this.#cannotTell();
   }
@@ -137,10 +136,7 @@ export class ProviderKeys extends BackgroundTask {
   #noteTrouble(error: Error): void {
     const { message: reason } = error.cause instanceof Error ? error.cause : error;
     if (reason !== this.#trouble && !this.isClosed)
-      this.#context.log.warn(
-        { provider: this.#provider.label, reason },
-        'cannot get the keys of an identity provider',
-      );
+      this.#context.log.warn({ provider: this.#provider.label, reason }, 'cannot get the keys of an identity provider');
     this.#trouble = reason;
   }
 }

@@ -34,9 +34,7 @@ export function checkedProviders(
   const providers = Object.entries(given).map(([label, options]) => checkedProvider(label, options));
   if (providers.length > 0 && !hasAdmin)
     throw new OptionsError('Without an admin everybody may do everything: add --admin to --providers.');
-  const twice = providers.find(
-    ({ issuer }, at) => providers.findIndex((each) => each.issuer === issuer) < at,
-  );
+  const twice = providers.find(({ issuer }, at) => providers.findIndex((each) => each.issuer === issuer) < at);
   if (twice !== undefined)
     throw new OptionsError(`Two providers have the issuer ${twice.issuer}: keep one, with both audiences.`);
   const plain = providers.filter(({ hasPlainNames }) => hasPlainNames);
@@ -51,9 +49,7 @@ export function checkedProviders(
 
 function checkedProvider(label: string, options: ProviderOptions): Provider {
   if (!/^[a-z0-9]{1,32}$/.test(label))
-    throw new OptionsError(
-      `"${label}" cannot be a provider's label: use 1 to 32 lower-case letters and digits.`,
-    );
+    throw new OptionsError(`"${label}" cannot be a provider's label: use 1 to 32 lower-case letters and digits.`);
   refuseUnknown(`field of the provider ${label} called`, options, members);
   const { issuer, keys, name = '/sub', plain_names: hasPlainNames = false, roles } = options;
   const wrong = (member: string, rule: string) =>

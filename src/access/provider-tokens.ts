@@ -82,8 +82,7 @@ export class ProviderTokens {
       return known.principal;
     }
     const checking =
-      this.#checking.get(digest) ??
-      this.#verify(token, digest, address).finally(() => this.#checking.delete(digest));
+      this.#checking.get(digest) ?? this.#verify(token, digest, address).finally(() => this.#checking.delete(digest));
     this.#checking.set(digest, checking);
     return checking;
   }
@@ -99,8 +98,7 @@ export class ProviderTokens {
     requireInTime(claimed, this.#clock.now(), keys);
     const hasKey = ({ find }: KeySet) => find(header).then(() => true, unlessNoKey);
     const named = await keys.setWith(header.kid, hasKey);
-    if (named === undefined)
-      throw badToken(`its "kid" and "alg" fit no key of the provider ${provider.label}`);
+    if (named === undefined) throw badToken(`its "kid" and "alg" fit no key of the provider ${provider.label}`);
     const hasSigned = ({ find }: KeySet) =>
       this.#slowWork.run({ kind: 'stranger', who: address }, () =>
         compactVerify(token, find, { algorithms }).then(() => true, unlessWrong),
@@ -122,7 +120,5 @@ function unlessWrong(error: unknown): false {
 
 function unlessNoKey(error: unknown): false {
   if (error instanceof JWKSNoMatchingKey) return false;
-  throw error instanceof JWKSMultipleMatchingKeys
-    ? badToken('its "kid" must name one key of the provider')
-    : error;
+  throw error instanceof JWKSMultipleMatchingKeys ? badToken('its "kid" must name one key of the provider') : error;
 }

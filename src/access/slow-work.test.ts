@@ -66,11 +66,7 @@ test('who finds the queue full is refused, and the place is free again after a f
 
 test('the familiar go first, then one stranger of each address in turn', async () => {
   const { served, ask, finish } = occupied({ waitingMax: 10, waitingPerAskerMax: 3 });
-  const all = [
-    ...['x1', 'x2', 'x3'].map((name) => ask(from('x'), name)),
-    ask(from('y'), 'y1'),
-    ask(familiar, 'anna'),
-  ];
+  const all = [...['x1', 'x2', 'x3'].map((name) => ask(from('x'), name)), ask(from('y'), 'y1'), ask(familiar, 'anna')];
   await expect(ask(from('x'), 'x4')).rejects.toMatchObject(refused);
   await finish();
   await Promise.all(all);

@@ -43,8 +43,7 @@ export function decodeToken(token: string): { header: JWSHeaderParameters; claim
   if (token.length > limits.tokenBytesMax)
     throw badToken(`it has more than ${limits.tokenBytesMax} bytes (tokenBytesMax)`);
   const parts = partsOf(token);
-  if (!algorithms.includes(parts.header.alg ?? ''))
-    throw badToken(`its "alg" must be one of ${algorithms.join(', ')}`);
+  if (!algorithms.includes(parts.header.alg ?? '')) throw badToken(`its "alg" must be one of ${algorithms.join(', ')}`);
   if (parts.header.crit !== undefined) throw badToken('its "crit" asks for an extension');
   return parts;
 }
@@ -76,11 +75,7 @@ export function claimedBy(claims: JsonObject, provider: Provider): Claimed {
   };
 }
 
-export function tokenPrincipal(
-  name: string,
-  roles: readonly string[],
-  untilMs: number,
-): Claimed['principal'] {
+export function tokenPrincipal(name: string, roles: readonly string[], untilMs: number): Claimed['principal'] {
   return { name, roles, isAdmin: false, isPeer: false, by: 'token', untilMs };
 }
 
@@ -94,10 +89,7 @@ export function requireInTime(
   provider: { readonly clockAheadMs: number },
 ): void {
   if (fromMs > nowMs + toleranceMs)
-    throw failure(
-      'service_unavailable',
-      'By the clock of this node, the token\'s "nbf" or "iat" is in the future.',
-    );
+    throw failure('service_unavailable', 'By the clock of this node, the token\'s "nbf" or "iat" is in the future.');
   const faultAt = (atMs: number): string | undefined => {
     if (atMs >= untilMs + toleranceMs) return 'its "exp" has passed';
     return untilMs > atMs + limits.tokenLifeMsMax + toleranceMs
@@ -137,9 +129,7 @@ function rolesOf(claims: JsonObject, { roles: claim }: Provider): readonly strin
     throw badToken(`its ${claim.pointer} must be a text or a list of texts`);
   const roles = given.filter((role) => !role.startsWith('_') || role === metricsRole);
   if (Buffer.byteLength(JSON.stringify(roles)) > limits.tokenRolesBytesMax)
-    throw badToken(
-      `its ${claim.pointer} has more than ${limits.tokenRolesBytesMax} bytes (tokenRolesBytesMax)`,
-    );
+    throw badToken(`its ${claim.pointer} has more than ${limits.tokenRolesBytesMax} bytes (tokenRolesBytesMax)`);
   return roles;
 }
 

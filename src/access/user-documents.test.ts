@@ -68,10 +68,7 @@ describe('writing', () => {
 
   test('users change their own document, but not its roles and not those of others', async () => {
     const own = hooks(stored);
-    expect(await own.beforeEdit({ ...anna, password: 'new' }, as('anna'))).toHaveProperty(
-      'pbkdf2_prf',
-      'sha256',
-    );
+    expect(await own.beforeEdit({ ...anna, password: 'new' }, as('anna'))).toHaveProperty('pbkdf2_prf', 'sha256');
     await expect(own.beforeEdit({ ...anna, roles: ['boss'] }, as('anna'))).rejects.toMatchObject({
       status: 403,
       reason: 'Only _admin may edit roles',
@@ -116,9 +113,7 @@ describe('writing', () => {
     [{ roles: [1] }, 'doc.roles can only contain strings'],
     [{ roles: ['_admin'] }, 'No system roles (starting with underscore) in users db.'],
   ])('a document with %j is forbidden, even to admins', async (change, reason) => {
-    const edit = Object.fromEntries(
-      Object.entries({ ...anna, ...change }).filter(([, value]) => value !== undefined),
-    );
+    const edit = Object.fromEntries(Object.entries({ ...anna, ...change }).filter(([, value]) => value !== undefined));
     await expect(hooks().beforeEdit(edit, admin)).rejects.toMatchObject({ status: 403, reason });
   });
 

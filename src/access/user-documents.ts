@@ -33,9 +33,7 @@ export interface UserDocumentsContext {
   /** Whether the `_security` of `_users` names this user as an admin. */
   readonly isNamedAdmin?: ((principal: Principal) => boolean) | undefined;
   /** Runs before a client creates a user, and may refuse that. */
-  readonly beforeCreation?:
-    | ((name: string, how: { readonly isReplicated: boolean }) => Promise<void>)
-    | undefined;
+  readonly beforeCreation?: ((name: string, how: { readonly isReplicated: boolean }) => Promise<void>) | undefined;
   /** Runs before a client changes a user. */
   readonly beforeChange?: ((name: string) => Promise<void>) | undefined;
 }
@@ -47,10 +45,7 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
     if (principal.name === undefined) throw failure('unauthorized');
     if (id === `${userIdPrefix}${principal.name}`) return;
     if (context.isNamedAdmin?.(principal) !== true) throw failure('not_found');
-    throw failure(
-      'forbidden',
-      'Only server admins may read and write other users. Admins of _users may not.',
-    );
+    throw failure('forbidden', 'Only server admins may read and write other users. Admins of _users may not.');
   };
   return {
     async beforeEdit(edit, principal) {
@@ -59,8 +54,7 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       const id = String(edit._id);
       requireOwn(id, principal);
       // A password would outlive the token, and the provider could not block the person any more.
-      if (principal.by === 'token')
-        throw failure('forbidden', 'A token of an identity provider cannot change a user.');
+      if (principal.by === 'token') throw failure('forbidden', 'A token of an identity provider cannot change a user.');
       if (id.startsWith('_design/')) return edit;
       const current = context.current(id);
       if (current !== undefined && !principal.isAdmin) await requireOldPassword(edit, principal, context);
@@ -90,8 +84,7 @@ function checkUserDocument(edit: JsonObject, principal: Principal, current: Json
   const refuse = (reason: string) => failure('forbidden', reason);
   if (edit.type !== 'user') throw refuse('doc.type must be user');
   if (typeof name !== 'string' || name === '') throw refuse('doc.name is required');
-  if (!Array.isArray(roles))
-    throw refuse(roles === undefined ? 'doc.roles must exist' : 'doc.roles must be an array');
+  if (!Array.isArray(roles)) throw refuse(roles === undefined ? 'doc.roles must exist' : 'doc.roles must be an array');
   if (!roles.every((role) => typeof role === 'string')) throw refuse('doc.roles can only contain strings');
   if (edit._id !== `${userIdPrefix}${name}`) throw refuse('Doc ID must be of the form org.couchdb.user:name');
   if (name.includes(':')) throw refuse('Character `:` is not allowed in usernames.');
@@ -109,18 +102,13 @@ async function requireOldPassword(
   const keepsAccount = edit._deleted !== true && (edit.password ?? null) === null;
   if (checkOldPassword === undefined || keepsAccount) return;
   if (typeof edit.old_password !== 'string')
-    throw failure(
-      'forbidden',
-      'To set a new password or delete the account, send the present one as old_password.',
-    );
+    throw failure('forbidden', 'To set a new password or delete the account, send the present one as old_password.');
   try {
     await checkOldPassword(name, edit.old_password);
   } catch (error) {
     // An app takes a 401 for the end of its session.
     const isWrong = error instanceof TercetError && error.code === 'unauthorized';
-    throw isWrong
-      ? failure('forbidden', 'The old password is incorrect.', { subcode: 'wrong_password' })
-      : error;
+    throw isWrong ? failure('forbidden', 'The old password is incorrect.', { subcode: 'wrong_password' }) : error;
   }
 }
 

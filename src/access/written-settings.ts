@@ -113,9 +113,7 @@ function parseSections(body: Uint8Array | undefined): SettingSections {
   const value: unknown = body === undefined ? {} : JSON.parse(Buffer.from(body).toString());
   return new Map(
     entriesOf(value).map(([section, values]) => {
-      const texts = entriesOf(values).filter(
-        (entry): entry is [string, string] => typeof entry[1] === 'string',
-      );
+      const texts = entriesOf(values).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
       return [section, new Map(texts)];
     }),
   );

@@ -107,9 +107,7 @@ export async function removeNode(
     }
   };
   const isForNow = passing();
-  return retryChange(remove, progress, (answer) =>
-    answer.error === 'still_filling' ? waits : isForNow(answer),
-  );
+  return retryChange(remove, progress, (answer) => (answer.error === 'still_filling' ? waits : isForNow(answer)));
 }
 
 /** Does the steps of docs/operating/members.md one after the other. After an interruption, the same call continues. */

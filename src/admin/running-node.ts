@@ -16,11 +16,7 @@ export interface RunningNode {
   /** Another node, with the same credentials. */
   at(url: string): RunningNode;
   /** @throws RunningNodeError */
-  json<Answer>(
-    method: 'GET' | 'PUT' | 'POST' | 'DELETE',
-    path: string,
-    options: CallOptions,
-  ): Promise<Answer>;
+  json<Answer>(method: 'GET' | 'PUT' | 'POST' | 'DELETE', path: string, options: CallOptions): Promise<Answer>;
   /** The answer with its body unread, for large answers. @throws RunningNodeError */
   send(method: string, path: string, options?: RequestOptions): Promise<Response>;
 }
@@ -94,9 +90,7 @@ export function nodeAt(url: string, asking: Asking = {}): RunningNode {
     json: <Answer>(method: string, path: string, { timeoutMs, ...sent }: CallOptions) => {
       const signal = AbortSignal.timeout(timeoutMs);
       const type = sent.content instanceof Blob ? sent.content.type : 'application/json';
-      return requests
-        .json<Answer>(method, path, { signal, headers: { 'content-type': type }, ...sent })
-        .catch(explain);
+      return requests.json<Answer>(method, path, { signal, headers: { 'content-type': type }, ...sent }).catch(explain);
     },
   };
 }
@@ -110,9 +104,7 @@ function explained(error: unknown, url: string): unknown {
   if (!isLate && !(error instanceof TypeError)) return error;
   const untrusted = tlsReason(error.cause);
   if (untrusted !== undefined) return new RunningNodeError(`No TLS with ${url}: ${untrusted}.`);
-  const cause = isLate
-    ? 'it does not answer'
-    : ((error.cause as Error | undefined)?.message ?? error.message);
+  const cause = isLate ? 'it does not answer' : ((error.cause as Error | undefined)?.message ?? error.message);
   return new RunningNodeError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
 }
 

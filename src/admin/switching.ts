@@ -20,8 +20,7 @@ export function switchCalls(node: RunningNode, databasePath: string) {
   };
   return {
     read,
-    plan: (settings: object) =>
-      node.json<SwitchPlan>('PUT', path, { timeoutMs, body: { ...settings, dry_run: true } }),
+    plan: (settings: object) => node.json<SwitchPlan>('PUT', path, { timeoutMs, body: { ...settings, dry_run: true } }),
     /** The response has no id when the settings need no switch. */
     begin: (settings: object) => node.json<{ id?: string }>('PUT', path, { timeoutMs, body: settings }),
     cancel: () => node.json('DELETE', path, { timeoutMs }),

@@ -47,9 +47,7 @@ export async function dev(argv: readonly string[]): Promise<number> {
   // The timer keeps this process alive after all its nodes were killed: it must still stop nodes that were started by hand.
   const staying = setInterval(() => undefined, stayMs);
   try {
-    const running = cluster
-      .start()
-      .then((guide) => progress.print(`\nTercet is running.\n\n${guideText(guide)}`));
+    const running = cluster.start().then((guide) => progress.print(`\nTercet is running.\n\n${guideText(guide)}`));
     // Stopping the nodes makes unfinished work fail. Nobody needs that error.
     running.catch(() => undefined);
     await Promise.race([running, stopping]);
@@ -72,8 +70,6 @@ function wholeNumber(flag: string, text: string, { min, max }: { min: number; ma
 }
 
 function tellIgnored(progress: Progress): void {
-  const ignored = Object.keys(process.env).filter(
-    (name) => name.startsWith('TERCET_') && name !== corsVariable,
-  );
+  const ignored = Object.keys(process.env).filter((name) => name.startsWith('TERCET_') && name !== corsVariable);
   if (ignored.length > 0) progress.print(`Not used here, only by "tercet serve": ${ignored.join(', ')}.`);
 }

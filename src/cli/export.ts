@@ -59,8 +59,7 @@ async function writeFile({ node, operands, progress, values }: CommandCall): Pro
     /\.gz$/i.test(path) ? pipeline(text, createGzip(), target) : pipeline(text, target);
   try {
     if (path === '-') await pipeline(text, process.stdout, { end: false });
-    else
-      await toWholeFile(path, write, (cause) => new OptionsError(`Cannot write ${path}: ${cause.message}.`));
+    else await toWholeFile(path, write, (cause) => new OptionsError(`Cannot write ${path}: ${cause.message}.`));
     progress.print(`Exported ${counted(documents, 'document')} of ${name}.`);
     return 0;
   } catch (error) {

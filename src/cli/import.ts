@@ -134,9 +134,7 @@ async function check(rows: AsyncIterable<Row>, source: ImportSource, progress: P
     else if (++documents <= documentsShown) process.stdout.write(`${writeJsonText(row.document)}\n`);
     else if (documents % 10_000 === 0) progress.show(`${source.done()}: ${counted(documents, 'document')}`);
   }
-  progress.print(
-    `The file has ${counted(documents, 'document')} and ${counted(bad, 'bad row')}. Nothing was written.`,
-  );
+  progress.print(`The file has ${counted(documents, 'document')} and ${counted(bad, 'bad row')}. Nothing was written.`);
   return bad > 0 ? 1 : 0;
 }
 

@@ -121,8 +121,7 @@ async function add({ node, operands, values }: CommandCall): Promise<string> {
 function nextStep(learner: string, { nodes }: ShownNodes): string {
   const others = nodes.filter(({ name }) => name !== learner);
   const advice = `make it a voter with: tercet node promote ${learner}`;
-  if (others.filter(({ kind }) => kind !== 'learner').length !== 1)
-    return `; once it has caught up, ${advice}`;
+  if (others.filter(({ kind }) => kind !== 'learner').length !== 1) return `; once it has caught up, ${advice}`;
   const partner = others.find(({ kind }) => kind === 'learner');
   return partner === undefined
     ? `; two voters stop when either fails, so add a third node, and then ${advice} --with NAME`

@@ -83,13 +83,9 @@ async function restoreFile({ node, operands: [file = ''], progress, values }: Co
 }
 
 async function abandon({ node, progress, values }: CommandCall): Promise<number> {
-  const stray = [...values.keys()].find(
-    (flag) => !['abandon', 'database'].includes(flag) && !(flag in nodeFlags),
-  );
+  const stray = [...values.keys()].find((flag) => !['abandon', 'database'].includes(flag) && !(flag in nodeFlags));
   if (stray !== undefined)
-    throw new OptionsError(
-      `--abandon takes no --${stray}: --database names the database that the restore wrote to.`,
-    );
+    throw new OptionsError(`--abandon takes no --${stray}: --database names the database that the restore wrote to.`);
   const names = await abandonRestores(node, values.get('database'), (name, outcome) => {
     if (outcome === 'not_unfinished') return progress.print(`No restore into ${name} is unfinished.`);
     const state =

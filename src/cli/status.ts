@@ -49,11 +49,7 @@ function isStyled(): boolean {
 function verdictText(overview: Overview): string {
   const timeBefore = (milliseconds: number) => shortMoment(Date.now() - milliseconds, 'en-GB');
   const { action, effect, others, what } = verdictOf(overview, english, timeBefore);
-  const lines = [
-    `${what} ${effect}`,
-    action,
-    ...others.map((other) => `Also: ${other.what} ${other.action}`),
-  ];
+  const lines = [`${what} ${effect}`, action, ...others.map((other) => `Also: ${other.what} ${other.action}`)];
   return lines.filter(Boolean).join('\n').replaceAll('`', '"');
 }
 

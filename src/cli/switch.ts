@@ -58,13 +58,11 @@ function switchOf({ node, operands: [database = ''] }: CommandCall): SwitchCalls
 }
 
 function bodyOf(strategy: string, settings: readonly string[]): object {
-  if (!strategyNames.some((name) => name === strategy))
-    throw unknown('strategy', `"${strategy}"`, strategyNames);
+  if (!strategyNames.some((name) => name === strategy)) throw unknown('strategy', `"${strategy}"`, strategyNames);
   const members = settings.map((setting) => {
     const [, name, value = ''] = /^([^=]+)=(.+)$/s.exec(setting) ?? [];
     if (name === undefined) throw new OptionsError(`"${setting}" is no setting: write --set NAME=VALUE.`);
-    if (name === 'strategy' || name === 'dry_run')
-      throw new OptionsError(`${name} is no setting; see --help.`);
+    if (name === 'strategy' || name === 'dry_run') throw new OptionsError(`${name} is no setting; see --help.`);
     return [name, /^(true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
   });
   return { ...Object.fromEntries(members), strategy };
@@ -82,8 +80,7 @@ async function begin(command: CommandCall): Promise<number> {
   const { id } = await calls.begin(body);
   if (id === undefined) return done(`${database} is ${strategy} already, and has these settings now.`);
   const begun = `${database} is being switched to ${strategy}.`;
-  if (command.values.has('no-wait'))
-    return done(`${begun} "tercet switch ${database} --follow" waits for the end.`);
+  if (command.values.has('no-wait')) return done(`${begun} "tercet switch ${database} --follow" waits for the end.`);
   command.progress.print(`${begun} "tercet switch ${database} --cancel" takes that back.`);
   return follow(command, id, strategy);
 }

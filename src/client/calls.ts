@@ -1,15 +1,7 @@
 /** The calls of a client: their deadlines, idempotency keys and session. failover.ts takes each one to a node that answers. */
 
 import { ConflictError, hasStatus, isFinal, NoAnswerError, refusal } from './client-errors.ts';
-import {
-  type Errand,
-  failOver,
-  type Reader,
-  type Route,
-  textOf,
-  type WholeReader,
-  whole,
-} from './failover.ts';
+import { type Errand, failOver, type Reader, type Route, textOf, type WholeReader, whole } from './failover.ts';
 import type { Content, HttpRequests, RequestOptions } from './http-requests.ts';
 import { databasePath } from './paths.ts';
 import { randomHex } from './random-names.ts';
@@ -165,21 +157,14 @@ export class Calls {
       if (this.options.strict || 'session' in this.options) return { leftMs: 0 };
     }
     const hasAsked = !(hasStatus(failure, 503) && failure.error === 'no_token');
-    if (isFinal(failure) || (hasAsked && !this.#wasAnswered && rounds >= firstRoundsMax))
-      return { leftMs: 0 };
+    if (isFinal(failure) || (hasAsked && !this.#wasAnswered && rounds >= firstRoundsMax)) return { leftMs: 0 };
     // If no node says what it is, the caller gets the failure of the write itself.
-    const knowsKeys =
-      mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
+    const knowsKeys = mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
     return { knowsKeys, leftMs: left().deadlineMs };
   }
 
   /** One request, within the session. */
-  async #send(
-    address: HttpRequests,
-    path: string,
-    asking: Asking,
-    options: RequestOptions,
-  ): Promise<Response> {
+  async #send(address: HttpRequests, path: string, asking: Asking, options: RequestOptions): Promise<Response> {
     const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = asking;
     const after = mayBeOld ? undefined : this.session.after(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
@@ -188,11 +173,7 @@ export class Calls {
     this.#wasAnswered = true;
     if (asking.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
-    if (
-      after &&
-      response.status === 400 &&
-      (await errorOf(response.clone())).subcode === 'session_unreadable'
-    ) {
+    if (after && response.status === 400 && (await errorOf(response.clone())).subcode === 'session_unreadable') {
       this.session.forget(database);
       return this.#send(address, path, asking, options);
     }

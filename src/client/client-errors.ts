@@ -89,9 +89,7 @@ export function hasStatus(error: unknown, status: number): error is RequestError
 
 /** Whether the same request may succeed later, or at another node. */
 export function isPassing(error: unknown): boolean {
-  return (
-    error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasStatus(error, status))
-  );
+  return error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasStatus(error, status));
 }
 
 /** Whether a node has refused the request, and would refuse it again. */
@@ -117,10 +115,7 @@ export function isNowhere(error: unknown): boolean {
 }
 
 /** Undefined in place of a 404. With `needsDatabase`, a missing database stays an error. */
-export function unlessMissing<Result>(
-  reading: Promise<Result>,
-  needsDatabase = false,
-): Promise<Result | undefined> {
+export function unlessMissing<Result>(reading: Promise<Result>, needsDatabase = false): Promise<Result | undefined> {
   return reading.catch((error) => {
     if (!hasStatus(error, 404) || isMisdirected(error)) throw error;
     if (needsDatabase && error.subcode === 'no_database') throw error;

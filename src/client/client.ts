@@ -142,10 +142,7 @@ export class TercetClient {
    * @throws RequestError 412 `file_exists`
    * @example await tercet.createDatabase('carts', { strategy: 'leaderless', w: 2, ifAbsent: true });
    */
-  async createDatabase(
-    name: string,
-    options: Settings & Call & { readonly ifAbsent?: boolean } = {},
-  ): Promise<void> {
+  async createDatabase(name: string, options: Settings & Call & { readonly ifAbsent?: boolean } = {}): Promise<void> {
     // The node refuses settings that it does not know.
     const { deadlineMs, ifAbsent, signal, ...settings } = options;
     const body = creationBody(settings);
@@ -183,15 +180,9 @@ export class TercetClient {
     const asking = { ...replicationOf(name), deadlineMs, signal };
     const body = creationBody(settings)?.replication ?? {};
     const { id } = await this.#calls.json<{ id?: string }>({ ...asking, method: 'PUT', body, write: 'once' });
-    const end =
-      id === undefined ? undefined : await followSwitch(id, () => this.#calls.json({ ...asking }), options);
+    const end = id === undefined ? undefined : await followSwitch(id, () => this.#calls.json({ ...asking }), options);
     if (end !== undefined && end.kind !== 'succeeded')
-      throw new RequestError(
-        409,
-        end.kind,
-        end.reason,
-        end.kind === 'unknown' ? 'unknown' : 'did_not_happen',
-      );
+      throw new RequestError(409, end.kind, end.reason, end.kind === 'unknown' ? 'unknown' : 'did_not_happen');
   }
 
   /**
@@ -268,12 +259,7 @@ export class TercetClient {
    * @throws RequestError 401 for a wrong name or password
    * @example await tercet.changePassword('anna', password, newPassword);
    */
-  async changePassword(
-    name: string,
-    password: string,
-    newPassword: string,
-    options: Call = {},
-  ): Promise<void> {
+  async changePassword(name: string, password: string, newPassword: string, options: Call = {}): Promise<void> {
     await changePassword(this.#accounts(options), name, { password, newPassword });
   }
 

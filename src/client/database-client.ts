@@ -147,9 +147,7 @@ export class DatabaseClient<Body extends object> {
   ): Promise<readonly BulkOutcome[]> {
     callTakes(options, writeOptions);
     const rows = await Promise.all(
-      documents.map((document) =>
-        this.#checked(named(document, options)).catch((error) => failedRow(document, error)),
-      ),
+      documents.map((document) => this.#checked(named(document, options)).catch((error) => failedRow(document, error))),
     );
     // A key counts with the place of each row. A bad row keeps its place, so that a repeat may bring it mended.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
@@ -253,12 +251,7 @@ export class DatabaseClient<Body extends object> {
     query: Learning<Query<Body>, Body, Asked>,
     options: Call = {},
   ): AsyncIterable<readonly Doc<Matching<Body, Asked>>[]> {
-    return followQuery(
-      this.#target,
-      this.#target.watches,
-      query as Query<object>,
-      options,
-    ) as AsyncIterable<never>;
+    return followQuery(this.#target, this.#target.watches, query as Query<object>, options) as AsyncIterable<never>;
   }
 
   /**
@@ -266,9 +259,7 @@ export class DatabaseClient<Body extends object> {
    * only when the database or the access to it is gone.
    * @example for await (const { document } of orders.changes({ live: true, checkpoint: 'mailer' })) await mail(document);
    */
-  changes<const Asked = unknown>(
-    options?: Checked<ChangesOptions, Body, Asked>,
-  ): AsyncIterable<Change<Body>> {
+  changes<const Asked = unknown>(options?: Checked<ChangesOptions, Body, Asked>): AsyncIterable<Change<Body>> {
     return followChanges(this.#target, this.#target.watches, (options ?? {}) as ChangesOptions);
   }
 

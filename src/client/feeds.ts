@@ -35,9 +35,7 @@ export async function* followChanges<Body>(
     const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
     const from = { ...options, since: checkpoint?.since ?? options.since };
     const limit = designs ? options.limit : undefined;
-    for await (const row of watch
-      ? liveRows<Body>(target, watch, from)
-      : presentRows<Body>(target, from, { limit })) {
+    for await (const row of watch ? liveRows<Body>(target, watch, from) : presentRows<Body>(target, from, { limit })) {
       if (row.id !== undefined && (designs || !isDesign(row.id))) {
         if (left-- === 0) return;
         const { doc, ...change } = row;
@@ -76,10 +74,7 @@ export async function* followQuery<Body>(
         throw refusal(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
       const revisions = JSON.stringify(documents.map(({ _id, _rev }) => [_id, _rev]));
       const touching = {
-        $or: [
-          { _id: { $gt: '' }, ...(selector as object) },
-          { _id: { $in: documents.map(({ _id }) => _id) } },
-        ],
+        $or: [{ _id: { $gt: '' }, ...(selector as object) }, { _id: { $in: documents.map(({ _id }) => _id) } }],
       };
       if (revisions !== shown) yield documents;
       shown = revisions;
@@ -133,11 +128,7 @@ async function* presentRows<Body>(
   }
 }
 
-async function* liveRows<Body>(
-  target: Target,
-  watch: Watch,
-  options: ChangesOptions,
-): AsyncIterable<Row<Body>> {
+async function* liveRows<Body>(target: Target, watch: Watch, options: ChangesOptions): AsyncIterable<Row<Body>> {
   const lookMs = 4 * target.calls.heartbeatMs(options);
   let { since } = options;
   let limit = batchRowsMax;
@@ -171,9 +162,7 @@ async function openCheckpoint({ calls, database }: Target, options: ChangesOptio
     mayBeOld: true,
   };
   const run = <Result>(work: () => Promise<Result>) => (live ? persistently(options, work) : work());
-  let stored = await run(() =>
-    unlessMissing(calls.json<{ _rev: string; since: string }>({ ...asking, signal })),
-  );
+  let stored = await run(() => unlessMissing(calls.json<{ _rev: string; since: string }>({ ...asking, signal })));
   return {
     since: stored?.since,
     async store(since: string): Promise<void> {

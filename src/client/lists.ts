@@ -80,11 +80,7 @@ async function* listedRows<Body>(
   };
   let lastId: string | undefined;
   const asking = { database, path: '/_all_docs', query, deadlineMs, signal };
-  const rows = rowsOf<{ id?: string; doc: Doc<Body>; error?: string }>(
-    calls,
-    asking,
-    ({ id }) => id !== lastId,
-  );
+  const rows = rowsOf<{ id?: string; doc: Doc<Body>; error?: string }>(calls, asking, ({ id }) => id !== lastId);
   for await (const [{ doc, error, id }] of rows) {
     if (id === undefined) continue;
     lastId = id;
@@ -99,11 +95,7 @@ export function isDesign(id: string): boolean {
   return id.startsWith('_design/');
 }
 
-export function findDocuments<Body>(
-  { calls, database }: Target,
-  query: Query<Body>,
-  call: Call,
-): Found<Body> {
+export function findDocuments<Body>({ calls, database }: Target, query: Query<Body>, call: Call): Found<Body> {
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
     callTakes(call);
     takeOnly(query, `selector sort limit after ${couchQueryMembers}`);

@@ -19,11 +19,7 @@ const plain = (names: string) => ` ${names} `.toLowerCase().replaceAll('_', '');
 /** @param names separated by spaces. An option without a value counts as absent. @throws RequestError 400 */
 export function takeOnly(options: object | undefined, names: string): void {
   for (const [name, value] of Object.entries(options ?? {}))
-    if (
-      value !== undefined &&
-      !names.split(' ').includes(name) &&
-      plain(`${promising} ${names}`).includes(plain(name))
-    )
+    if (value !== undefined && !names.split(' ').includes(name) && plain(`${promising} ${names}`).includes(plain(name)))
       throw refusal(`This call has no option "${name}", only: ${names}`);
 }
 

@@ -39,11 +39,7 @@ export function useShared(tercet: Pick<TercetClient, 'key' | 'shared'>, template
 }
 
 /** The latest result as the member `name`. Other `terms` begin a new loop. */
-const useLatest = (
-  name: string,
-  terms: unknown,
-  results: (signal: AbortSignal) => AsyncIterable<unknown>,
-) => {
+const useLatest = (name: string, terms: unknown, results: (signal: AbortSignal) => AsyncIterable<unknown>) => {
   const [attempt, begin] = useState(0);
   const key = JSON.stringify([attempt, terms]);
   const [[shownKey, live], show] = useState<readonly [string, object]>([key, {}]);

@@ -141,8 +141,7 @@ export class ReplicaCalls {
     if (failed === undefined) for (const document of documents) await this.insert(document);
     const first = failed?.find(({ error }) => error !== undefined);
     if (first?.error === 'forbidden') throw new RequestError(403, first.error, first.reason ?? '', 'unknown');
-    if (first !== undefined)
-      throw new Error(`${this.name} refused a revision: ${first.error}: ${first.reason}`);
+    if (first !== undefined) throw new Error(`${this.name} refused a revision: ${first.error}: ${first.reason}`);
   }
 
   /** One revision with its history and the contents of its attachments. */
@@ -199,11 +198,7 @@ export class ReplicaCalls {
     });
   }
 
-  #send<Answer>(
-    method: string,
-    path: string,
-    options: Parameters<HttpRequests['json']>[2] & object,
-  ): Promise<Answer> {
+  #send<Answer>(method: string, path: string, options: Parameters<HttpRequests['json']>[2] & object): Promise<Answer> {
     return this.#requests.json(method, path, { ...options, signal: AbortSignal.timeout(this.#timeoutMs) });
   }
 }

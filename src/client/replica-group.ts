@@ -66,8 +66,7 @@ export class ReplicaGroup {
     const hasFailed = (kind: unknown) => kind === 'refused' || kind === 'unknown';
     try {
       const answer = await answering;
-      if (hasFailed((answer as { kind?: unknown } | undefined)?.kind))
-        this.#pace.failed(name, this.#options.timeoutMs);
+      if (hasFailed((answer as { kind?: unknown } | undefined)?.kind)) this.#pace.failed(name, this.#options.timeoutMs);
       else this.#pace.answered(name, performance.now() - startedAt);
       return answer;
     } catch (error) {

@@ -40,9 +40,7 @@ export type ReadWishes = Pick<ReadPlan, 'r' | 'readRepair'>;
 
 /** @throws QuorumError `unreached` */
 export function readFromReplicas(group: ReplicaGroup, id: string, wishes: ReadWishes): Promise<ReplicasRead> {
-  return new Promise((resolve, reject) =>
-    new ReadRound(group, { ...wishes, id }, { resolve, reject }).start(),
-  );
+  return new Promise((resolve, reject) => new ReadRound(group, { ...wishes, id }, { resolve, reject }).start());
 }
 
 interface Caller {
@@ -96,9 +94,7 @@ class ReadRound {
     try {
       const holding = await this.#group.timed(to, this.#group.replica(to).holding(this.#id));
       // The client asks only for full answers, so no digest is needed to compare them.
-      this.#take(
-        withoutPause(addReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...holding })),
-      );
+      this.#take(withoutPause(addReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...holding })));
     } catch (error) {
       this.#errors.set(to, error);
       this.#group.tellFault({ replica: to, during: 'read', error });

@@ -42,11 +42,7 @@ type Made = Extract<EditAnswer, { kind: 'made' }>;
  * @throws RequestError 409 `conflict`, and any other error that all replicas answer alike
  * @throws QuorumError `partial`, `unknown`, `failed`
  */
-export async function writeToReplicas(
-  group: ReplicaGroup,
-  edit: DocumentInput,
-  w: number,
-): Promise<ReplicaWritten> {
+export async function writeToReplicas(group: ReplicaGroup, edit: DocumentInput, w: number): Promise<ReplicaWritten> {
   return new WriteRound(group, edit, w).run();
 }
 
@@ -216,10 +212,7 @@ function isSameFailure(a: RequestError, b: RequestError): boolean {
  * The first answer that settles an edit: the edit was made, or it is superseded. Undefined when no such answer comes
  * in time. Answers that have come are removed from `open`.
  */
-async function judgement(
-  open: Set<Promise<EditAnswer>>,
-  patienceMs?: number,
-): Promise<EditAnswer | undefined> {
+async function judgement(open: Set<Promise<EditAnswer>>, patienceMs?: number): Promise<EditAnswer | undefined> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late =
     patienceMs === undefined

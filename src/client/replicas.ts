@@ -18,12 +18,7 @@ import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.
 import { majorityOf } from '../replication/quorum.ts';
 import { HttpRequests } from './http-requests.ts';
 import { takeOnly, withCredentials } from './options.ts';
-import {
-  type DocumentInput,
-  type HeldDocument,
-  ReplicaCalls,
-  type RevisionDocument,
-} from './replica-calls.ts';
+import { type DocumentInput, type HeldDocument, ReplicaCalls, type RevisionDocument } from './replica-calls.ts';
 import { type ReplicaFault, ReplicaGroup } from './replica-group.ts';
 import { readFromReplicas } from './replica-read.ts';
 import { type ReplicaWritten, writeToReplicas } from './replica-write.ts';
@@ -136,11 +131,7 @@ class ReplicatedDatabase<Body extends object> {
    * @example await carts.remove(sibling);
    */
   remove(document: Stored | Written, options: { readonly w?: number } = {}): Promise<ReplicaWritten> {
-    return writeToReplicas(
-      this.#group,
-      { ...revisionOf(document), _deleted: true },
-      this.#wished('w', options),
-    );
+    return writeToReplicas(this.#group, { ...revisionOf(document), _deleted: true }, this.#wished('w', options));
   }
 
   /**

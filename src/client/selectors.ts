@@ -115,9 +115,7 @@ type DoubtWithin<Given, Depth extends readonly unknown[]> = Given extends readon
   : { [Name in keyof Given]-?: Doubt<Given[Name], Depth> }[keyof Given];
 
 /** Takes every value, unless `Reason` is known to be `never`. The compiler checks the members of a literal against the record. */
-type AnyFor<Reason> =
-  | (Reason extends unknown ? unknown : unknown)
-  | (Record<string, unknown> & Vanishing<Reason>);
+type AnyFor<Reason> = (Reason extends unknown ? unknown : unknown) | (Record<string, unknown> & Vanishing<Reason>);
 
 /** The members of the given selector. A member with a doubtful value may have any condition. */
 type Lenient<Body, Given> = {
@@ -134,9 +132,7 @@ type SelectorIn<Asked> = Asked extends { readonly selector?: infer Given } ? Non
  */
 export type Checked<Options, Body, Asked> =
   | (Omit<Options, 'selector'> & {
-      readonly selector?:
-        | Selector<Body>
-        | NoInfer<Lenient<Body, SelectorIn<Asked>> | WhileUnknown<SelectorIn<Asked>>>;
+      readonly selector?: Selector<Body> | NoInfer<Lenient<Body, SelectorIn<Asked>> | WhileUnknown<SelectorIn<Asked>>>;
     })
   | ([Asked] extends [never] ? Asked : never)
   | (Options & (WhileUnknown<Body> | WhileUnknown<Asked> | (unknown extends Asked ? object : never)));
@@ -156,8 +152,7 @@ type Misses<Kind, Given> = string extends keyof Given
   ? never
   : {
       [Name in keyof Given & keyof Kind]-?: [
-        | (Wanted<Given[Name]> & Kind[Name])
-        | (`${Wanted<Given[Name]> & Word}` & `${Extract<Kind[Name], Word>}`),
+        (Wanted<Given[Name]> & Kind[Name]) | (`${Wanted<Given[Name]> & Word}` & `${Extract<Kind[Name], Word>}`),
       ] extends [never]
         ? Name
         : never;
@@ -179,7 +174,5 @@ type Kinds<Body, Asked> = Body extends unknown
 /** A checked `Query`. One that no kind of document can match is an error, too. */
 export type Learning<Query, Body, Asked> =
   | (Checked<Query, Body, Asked> & Vanishing<Matching<Body, Asked>>)
-  | ([Matching<Body, Asked>] extends [never]
-      ? { readonly selector: 'matches no document of this type' }
-      : never)
+  | ([Matching<Body, Asked>] extends [never] ? { readonly selector: 'matches no document of this type' } : never)
   | ([Asked] extends [never] ? Asked : never);

@@ -16,10 +16,7 @@ test('digests the bytes behind the first ones, too', () => {
   expect(digest128(bytes, behind)).toBe(nativeDigest(bytes, behind));
 });
 
-test.each([0, 1, 55, 56, 63, 64, 65, 119, 120, 128, 100_000])(
-  'pads %i bytes as the standard says',
-  (length) => {
-    const bytes = new Uint8Array(length).fill(0x61);
-    expect(digest128(bytes)).toBe(nativeDigest(bytes));
-  },
-);
+test.each([0, 1, 55, 56, 63, 64, 65, 119, 120, 128, 100_000])('pads %i bytes as the standard says', (length) => {
+  const bytes = new Uint8Array(length).fill(0x61);
+  expect(digest128(bytes)).toBe(nativeDigest(bytes));
+});

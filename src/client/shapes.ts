@@ -180,9 +180,7 @@ export interface Change<Body> {
 }
 
 /** A field of the document, or a path that begins with one, such as `author.name`. */
-export type Field<Body> =
-  | '_id'
-  | (Body extends unknown ? `${keyof Body & string}${'' | `.${string}`}` : never);
+export type Field<Body> = '_id' | (Body extends unknown ? `${keyof Body & string}${'' | `.${string}`}` : never);
 
 /** What `find`, `live` and `useLive` search for. A query that you keep has only its fields checked; `satisfies Selector<Body>` checks values too. */
 export interface Query<Body> {

@@ -60,10 +60,7 @@ export class SharedLine {
       if (this.#holds) this.#post({ kind: 'farewell' });
       this.#release();
     };
-    const timer = setInterval(
-      () => (this.#holds || this.#wasAnswered ? this.#ask() : this.#claim()),
-      questionMs,
-    );
+    const timer = setInterval(() => (this.#holds || this.#wasAnswered ? this.#ask() : this.#claim()), questionMs);
     channel.onmessage = (event) => this.#hear((event as { data: Message }).data);
     // A frozen page would keep its connection. `freeze` does not bubble from the document.
     for (const event of ['pagehide', 'freeze'])

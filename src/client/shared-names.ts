@@ -13,10 +13,7 @@ const sharedName = /^([a-z][a-z\d_-]{0,31})-([\da-f]{32})-[a-z\d_-]{1,64}$/;
 export function newName(template: string, user: string | undefined, id = ascendingId()): string {
   const name = `${template}-${makerFor(user)}-${id}`;
   if (typeof id !== 'string' || partsOf(name)?.template !== template)
-    throw refusal(
-      'A template has up to 32 and an id up to 64 of a-z, 0-9, _ and -.',
-      'illegal_database_name',
-    );
+    throw refusal('A template has up to 32 and an id up to 64 of a-z, 0-9, _ and -.', 'illegal_database_name');
   return name;
 }
 

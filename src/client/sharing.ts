@@ -51,8 +51,7 @@ export async function withdraw(ask: Ask, database: string, id: string, call: Cal
 /** @param code may be a whole link that has the code behind its `#` */
 export async function join(ask: Ask, code: string, call: Call): Promise<{ name: string; right: HeldRight }> {
   callTakes(call);
-  const [, name, secret] =
-    /^([a-z][\w-]*)\.([\da-f]{32})$/.exec(String(code).split('#').at(-1)!.trim()) ?? [];
+  const [, name, secret] = /^([a-z][\w-]*)\.([\da-f]{32})$/.exec(String(code).split('#').at(-1)!.trim()) ?? [];
   if (!name) throw refusal('This is not the code of an invitation.');
   const { right } = await ask<{ right: HeldRight }>('POST', `/${name}/_join`, call, { secret });
   return { name, right };
@@ -72,8 +71,7 @@ export async function setRight(
   callTakes(call);
   const { person, right } = change;
   // A URL would read dots as steps to other endpoints.
-  if (typeof person !== 'string' || /^\.{0,2}$/.test(person))
-    throw refusal("setRight needs a person's name.");
+  if (typeof person !== 'string' || /^\.{0,2}$/.test(person)) throw refusal("setRight needs a person's name.");
   await ask('PUT', `${databasePath(database)}/_people/${encodeURIComponent(person)}`, call, { right }).catch(
     (error) => {
       // An attempt whose answer got lost may have removed the person.
@@ -90,8 +88,7 @@ export async function ownName(ask: Ask, call: Call): Promise<string> {
 
 /** @throws RequestError 401 */
 export function signedIn(user: string | undefined): string {
-  if (user === undefined)
-    throw new RequestError(401, 'unauthorized', 'Nobody is signed in.', 'did_not_happen');
+  if (user === undefined) throw new RequestError(401, 'unauthorized', 'Nobody is signed in.', 'did_not_happen');
   return user;
 }
 

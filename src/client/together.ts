@@ -65,12 +65,7 @@ export class Together {
   }
 
   /** @param text undefined for a write that has to go alone */
-  async write(
-    database: string,
-    id: unknown,
-    text: string | undefined,
-    call: Call,
-  ): Promise<Share<WrittenRow>> {
+  async write(database: string, id: unknown, text: string | undefined, call: Call): Promise<Share<WrittenRow>> {
     const own = this.#calls.options.token ? await this.#signed(call) : {};
     const name = `${database} ${id}`;
     const isAgain = this.#written.has(name);

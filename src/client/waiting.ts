@@ -38,10 +38,7 @@ export function pause(ms: number, signal?: AbortSignal, listen?: (wake: () => vo
 }
 
 /** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
-export async function within<Result>(
-  promise: Promise<Result>,
-  { deadlineMs, signal }: TimeLeft,
-): Promise<Result> {
+export async function within<Result>(promise: Promise<Result>, { deadlineMs, signal }: TimeLeft): Promise<Result> {
   let isSettled = false;
   const settled = Promise.allSettled([promise]).then(() => {
     isSettled = true;

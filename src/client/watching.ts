@@ -79,8 +79,7 @@ export class Watches {
         const stays =
           line &&
           (line.authorization === authorization ||
-            (personIn(line.authorization) === personIn(authorization) &&
-              performance.now() < joinedMs + stayMsMin));
+            (personIn(line.authorization) === personIn(authorization) && performance.now() < joinedMs + stayMsMin));
         if (!stays && !signal?.aborted) {
           join(authorization);
           // The line may have told of a change before the feed joined it.

@@ -28,13 +28,7 @@ export async function errorOf(response: Response): Promise<RequestError> {
   const outcome = said === 'did_not_happen' || (said === null && refused) ? 'did_not_happen' : 'unknown';
   const Refusal = response.status === 409 && outcome === 'did_not_happen' ? ConflictError : RequestError;
   const subcode = response.headers.get('tercet-subcode') as Subcode | null;
-  return new Refusal(
-    response.status,
-    error,
-    reason,
-    outcome,
-    subcode ?? subcodeInWords(response.status, reason),
-  );
+  return new Refusal(response.status, error, reason, outcome, subcode ?? subcodeInWords(response.status, reason));
 }
 
 /** A proxy in between may answer something other than CouchDB's JSON: a page, or nothing at all. */

@@ -154,13 +154,7 @@ export class Addresses {
   #evaluated(): ReadonlyMap<string, string> {
     // A founder logs its address after the entry that takes the second node in. That node must not refuse its leader in between.
     const learned = [...this.#learned].filter(([name]) => this.#mayBeMember(name));
-    const known = new Map([
-      ...learned,
-      ...this.#leftBehind,
-      ...this.#invited,
-      ...this.#members,
-      ...this.#fixed,
-    ]);
+    const known = new Map([...learned, ...this.#leftBehind, ...this.#invited, ...this.#members, ...this.#fixed]);
     for (const [name, url] of this.#moved) if (known.has(name)) known.set(name, url);
     known.delete(this.#self);
     return known;

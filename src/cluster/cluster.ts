@@ -93,9 +93,7 @@ export class Cluster extends Leadership implements ClusterServices {
 
   /** Routes the writes of a group's database whose content does not travel by the log: only its settings go through the log. */
   readonly routeWrites: RouteWrites = (database, { reference }, local) =>
-    reference === undefined
-      ? local
-      : withLoggedSettings(local, (change) => this.changeSettings(database.name, change));
+    reference === undefined ? local : withLoggedSettings(local, (change) => this.changeSettings(database.name, change));
 
   status(): ClusterStatus {
     return shownStatus(this.#group.status());
@@ -246,11 +244,7 @@ export class Cluster extends Leadership implements ClusterServices {
     await this.#configure(name, replication, present);
   }
 
-  async replaceOwner(
-    name: string,
-    replacement: OwnerReplacement,
-    confirmRemoved: () => Promise<void>,
-  ): Promise<void> {
+  async replaceOwner(name: string, replacement: OwnerReplacement, confirmRemoved: () => Promise<void>): Promise<void> {
     this.#replacingOwner(name, replacement);
     await confirmRemoved();
     // The check is repeated, because the old owner may have become a member again. Changes that follow this one in the log do not

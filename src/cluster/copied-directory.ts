@@ -53,8 +53,7 @@ export async function placeOfDirectory(directory: string): Promise<DirectoryPlac
 async function placeOfStore(path: string): Promise<StorePlace | undefined> {
   const found = await stat(join(path, 'level'), { bigint: true }).catch(() => undefined);
   // A file system that knows no times of birth shows 0, or the time of the last change.
-  if (found === undefined || found.birthtimeNs === 0n || found.birthtimeNs === found.ctimeNs)
-    return undefined;
+  if (found === undefined || found.birthtimeNs === 0n || found.birthtimeNs === found.ctimeNs) return undefined;
   return { inode: String(found.ino), bornAt: String(found.birthtimeNs) };
 }
 

@@ -94,9 +94,7 @@ export class NodeCopyProgress implements CopyProgressService {
     const { clock, region, self } = this.#context;
     const others = this.membersBeside(self);
     const deadline = clock.monotonic() + catchUpMsMax;
-    const wanted = await Promise.all(
-      others.map((name) => this.ask(name, { op: 'extent', region: region()?.group })),
-    );
+    const wanted = await Promise.all(others.map((name) => this.ask(name, { op: 'extent', region: region()?.group })));
     for (;;) {
       const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
       if (!states.includes('behind') || clock.monotonic() >= deadline)
@@ -114,9 +112,7 @@ export class NodeCopyProgress implements CopyProgressService {
   }
 
   /** How far each database of a peer goes, and how far this node has copied it. Undefined: the peer does not answer. */
-  async progressFrom(
-    peer: string,
-  ): Promise<ReadonlyMap<string, Extent & { readonly copied: number }> | undefined> {
+  async progressFrom(peer: string): Promise<ReadonlyMap<string, Extent & { readonly copied: number }> | undefined> {
     const has = await this.ask(peer, { op: 'extent' });
     if (has === undefined) return undefined;
     const here = await this.#copiedHere(peer);
@@ -150,9 +146,7 @@ export class NodeCopyProgress implements CopyProgressService {
 
   /** The other members with documents, whether they answer or not. */
   membersBeside(node: string): readonly string[] {
-    return this.#context
-      .members()
-      .flatMap(({ kind, name }) => (kind === 'witness' || name === node ? [] : [name]));
+    return this.#context.members().flatMap(({ kind, name }) => (kind === 'witness' || name === node ? [] : [name]));
   }
 
   /** The databases that peers copy. `_replicator` is not copied, because its replications would run on several nodes. */
@@ -178,10 +172,7 @@ export class NodeCopyProgress implements CopyProgressService {
       case 'applied':
         return [{ database: '', place: applied() }];
       case 'copied':
-        return (
-          (question.isAsked ? undefined : this.#askLeader(question.from)) ??
-          this.#copiedWholeFrom(question.from)
-        );
+        return (question.isAsked ? undefined : this.#askLeader(question.from)) ?? this.#copiedWholeFrom(question.from);
     }
   }
 
@@ -236,9 +227,7 @@ export class NodeCopyProgress implements CopyProgressService {
     const { databases } = this.#context;
     const replication = databases.replication(database);
     const target = 'movesInto' in replication ? replication.movesIntoIdentity : undefined;
-    return (
-      replication.reference === undefined && (target === undefined || databases.nameOf(target) === undefined)
-    );
+    return replication.reference === undefined && (target === undefined || databases.nameOf(target) === undefined);
   }
 }
 

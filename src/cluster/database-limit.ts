@@ -15,8 +15,7 @@ export class DatabaseLimit {
   constructor(databases: Pick<Databases, 'follow' | 'replication'>, databasesMax: number) {
     this.#databasesMax = databasesMax;
     databases.follow((name) => {
-      if (databases.replication(name).reference === undefined || isSystemDatabase(name))
-        this.#existing.delete(name);
+      if (databases.replication(name).reference === undefined || isSystemDatabase(name)) this.#existing.delete(name);
       else this.#existing.add(name);
     });
   }

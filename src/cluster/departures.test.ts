@@ -11,10 +11,7 @@ import { type DeparturesContext, NodeDepartures } from './departures.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
 function cluster(copied: Readonly<Record<string, number | undefined>>, changes = 9_000) {
-  const nodes = new Map<
-    string,
-    { departures: NodeDepartures; progress: NodeCopyProgress; gate: WriteGate }
-  >();
+  const nodes = new Map<string, { departures: NodeDepartures; progress: NodeCopyProgress; gate: WriteGate }>();
   /** Called before a node answers a question of another one. */
   const onQuestion = vi.fn<(question: Readonly<Record<string, unknown>>) => void>();
   const written = { changes };
@@ -77,8 +74,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
         linkState: () => ({ kind: 'up' as const, sinceMs: 0 }),
         reportMalformed: (error: Error) => expect.unreachable(error.message),
         request: async (peer: string, kind: number, bytes: Uint8Array) => {
-          if (peer !== 'n1' && copies[peer] === undefined)
-            throw new PeerRequestError('timed_out', 'unknown', peer);
+          if (peer !== 'n1' && copies[peer] === undefined) throw new PeerRequestError('timed_out', 'unknown', peer);
           onQuestion(JSON.parse(Buffer.from(bytes).toString()));
           return inboxes.get(peer)!.onRequest(self, kind, bytes);
         },
@@ -173,9 +169,7 @@ test('it stays if it has restarted since it said what it has', async () => {
 
 test('it stays if a member has joined that was not asked', async () => {
   const { names, onQuestion, remove } = cluster({ n2: 9_000, n3: 9_000 });
-  onQuestion.mockImplementation(
-    ({ attempt, op }) => op === 'extent' && attempt !== undefined && names.push('n4'),
-  );
+  onQuestion.mockImplementation(({ attempt, op }) => op === 'extent' && attempt !== undefined && names.push('n4'));
   const reason = expect.stringContaining('n4 has just joined');
   await expect(remove()).rejects.toMatchObject({ code: 'still_filling', reason });
 });

@@ -93,9 +93,7 @@ export class NodeDepartures implements Departures {
       case 'ask': {
         const { nodes, question, timeoutMs } = effect;
         return Promise.all(
-          nodes.map((name) =>
-            name === self ? this.#answer(question) : copyProgress.ask(name, question, timeoutMs),
-          ),
+          nodes.map((name) => (name === self ? this.#answer(question) : copyProgress.ask(name, question, timeoutMs))),
         );
       }
       case 'survey':
@@ -135,11 +133,7 @@ export class NodeDepartures implements Departures {
         while (gate.isDraining) await pause(clock, pollMs);
         const failed = await this.#compareReplicas();
         const error = 'a live text could not be stored';
-        return [
-          ...this.#takenAlong(),
-          ...failed,
-          ...unstored.map((database) => ({ database, place: 0, error })),
-        ];
+        return [...this.#takenAlong(), ...failed, ...unstored.map((database) => ({ database, place: 0, error }))];
       }
       case 'open':
         this.#closing.delete(question.attempt);
@@ -162,8 +156,7 @@ export class NodeDepartures implements Departures {
 
   #reasonToStay(attempt: string | undefined): string | undefined {
     const { gate, self } = this.#context;
-    if (attempt !== undefined && !gate.isClosedBy(attempt))
-      return `${self} has restarted, and may have new writes`;
+    if (attempt !== undefined && !gate.isClosedBy(attempt)) return `${self} has restarted, and may have new writes`;
     const voters = this.#voters();
     if (!isNeededByRegion(self, voters)) return undefined;
     return `The region of ${self} would have no majority without it: bring back ${voters.away.join(', ')}, or remove nodes that are gone for good first`;
@@ -207,9 +200,7 @@ function explained(node: string, verdict: Verdict): 'copied' | 'silent' | Tercet
     case 'needed':
       return notYet(verdict.reason);
     case 'owners_behind':
-      return notYet(
-        `Other owners of ${someNames(verdict.databases)} do not have everything yet that ${node} has`,
-      );
+      return notYet(`Other owners of ${someNames(verdict.databases)} do not have everything yet that ${node} has`);
     case 'behind':
       return notYet(`${node} still has changes that other nodes lack: ${shown(verdict.lacks)}`);
     case 'only_owner':

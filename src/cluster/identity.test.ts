@@ -99,9 +99,7 @@ describe('the uuid of a cluster', () => {
 
   test('is fixed by the name of the cluster, or by the uuid itself', async () => {
     const named = await open('n1', { cluster: 'shop' });
-    expect((await open('n2', { cluster: 'shop', nodes: three, secret: 'x' })).clusterUuid).toBe(
-      named.clusterUuid,
-    );
+    expect((await open('n2', { cluster: 'shop', nodes: three, secret: 'x' })).clusterUuid).toBe(named.clusterUuid);
     expect((await open('n3', { cluster: named.clusterUuid })).clusterUuid).toBe(named.clusterUuid);
     const changed = await open('n1', { cluster: 'other', dataDirectory: named.dataDirectory });
     expect(changed.clusterUuid).not.toBe(named.clusterUuid);
@@ -124,9 +122,7 @@ describe('node.json', () => {
     await handle.close();
     const { sync } = handle;
     const synced: number[] = [];
-    vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'sync').mockImplementation(async function (
-      this: FileHandle,
-    ) {
+    vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'sync').mockImplementation(async function (this: FileHandle) {
       synced.push((await this.stat()).ino);
       return sync.call(this);
     });

@@ -15,14 +15,7 @@ import { open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isNodeName, type NodeSettings, nodeUrl, OptionsError, type Peer } from '../config/config.ts';
 import { syncDirectory } from '../store/data-directory.ts';
-import {
-  type DirectoryPlace,
-  isCopied,
-  isLaidOver,
-  isPlace,
-  isPutBack,
-  placeOfDirectory,
-} from './copied-directory.ts';
+import { type DirectoryPlace, isCopied, isLaidOver, isPlace, isPutBack, placeOfDirectory } from './copied-directory.ts';
 import { askAgain } from './peer-questions.ts';
 
 export interface NodeIdentity {
@@ -37,10 +30,7 @@ export interface NodeIdentity {
 }
 
 export interface IdentityContext {
-  readonly settings: Pick<
-    NodeSettings,
-    'dataDirectory' | 'name' | 'peers' | 'join' | 'cluster' | 'secret' | 'copy'
-  >;
+  readonly settings: Pick<NodeSettings, 'dataDirectory' | 'name' | 'peers' | 'join' | 'cluster' | 'secret' | 'copy'>;
   /** A random uuid of the data directory: good enough for a cluster of one. */
   readonly directoryUuid: string;
   /** The cluster uuid that a peer shows; undefined when it does not answer in time. */
@@ -93,8 +83,7 @@ export async function openIdentity(context: IdentityContext): Promise<NodeIdenti
   }
   const identity: Remembered = {
     node: name,
-    clusterUuid:
-      cluster === undefined ? (remembered?.clusterUuid ?? (await firstUuid(context))) : uuidOf(cluster),
+    clusterUuid: cluster === undefined ? (remembered?.clusterUuid ?? (await firstUuid(context))) : uuidOf(cluster),
     cookieSecret: remembered?.cookieSecret ?? randomBytes(32).toString('hex'),
     ...(remembered?.learned && { learned: remembered.learned }),
     ...(remembered?.place && { place: remembered.place }),
@@ -158,9 +147,7 @@ async function firstUuid({ settings, directoryUuid, askPeer }: IdentityContext):
 
 function uuidToJoin(join: string, answer: string | undefined): string {
   if (answer !== undefined && uuidPattern.test(answer)) return answer;
-  throw new OptionsError(
-    `No node of Tercet answers at ${join} (--join): start it first, or name another one.`,
-  );
+  throw new OptionsError(`No node of Tercet answers at ${join} (--join): start it first, or name another one.`);
 }
 
 /** Remembers the nodes that this one may ask for its cluster. */
@@ -212,8 +199,7 @@ function parse(text: string): Remembered | undefined {
       separatedAt,
       bornAt,
     } = JSON.parse(text) as Partial<Record<string, unknown>>;
-    const isWhole =
-      typeof node === 'string' && typeof clusterUuid === 'string' && typeof cookieSecret === 'string';
+    const isWhole = typeof node === 'string' && typeof clusterUuid === 'string' && typeof cookieSecret === 'string';
     if (!isWhole || !uuidPattern.test(clusterUuid) || !arePeers(learned)) return undefined;
     const places = { ...(isPlace(place) && { place }), ...(isPlace(separatedAt) && { separatedAt }) };
     const birth = typeof bornAt === 'string' ? { bornAt } : {};

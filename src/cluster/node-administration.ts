@@ -46,10 +46,7 @@ export class NodeAdministration implements ClusterNodes {
     const peer = this.#checked({ name, url });
     const { addresses, group } = this.#context;
     if (partner !== undefined && kind !== 'witness')
-      throw failure(
-        'bad_request',
-        'A learner gets no vote: `with` is for a witness, or for promoting a learner.',
-      );
+      throw failure('bad_request', 'A learner gets no vote: `with` is for a witness, or for promoting a learner.');
     if (partner !== undefined) this.#learnerNamed(partner);
     const replaced = kind === 'witness' ? await this.#givingWay() : undefined;
     addresses.invite(peer);
@@ -137,10 +134,7 @@ export class NodeAdministration implements ClusterNodes {
     if (name === self) throw failure('conflict', `${name} is the node that was asked.`);
     const fixed = addresses.toldUrlOf(name);
     if (fixed !== undefined && fixed !== url) {
-      throw failure(
-        'conflict',
-        `${self} was told that ${name} is at ${fixed}: use that, or correct its --peers.`,
-      );
+      throw failure('conflict', `${self} was told that ${name} is at ${fixed}: use that, or correct its --peers.`);
     }
     const other = addresses.peers().find((peer) => peer.url === url && peer.name !== name);
     if (other !== undefined) throw failure('conflict', `${url} is the address of ${other.name}.`);
@@ -194,10 +188,7 @@ export class NodeAdministration implements ClusterNodes {
     const member = this.#memberNamed(name);
     if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
     if (member.kind === 'witness') {
-      throw failure(
-        'conflict',
-        `${name} is a witness, which has no documents: remove it, and add it as a learner.`,
-      );
+      throw failure('conflict', `${name} is a witness, which has no documents: remove it, and add it as a learner.`);
     }
     return member;
   }
@@ -205,9 +196,7 @@ export class NodeAdministration implements ClusterNodes {
   /** Asks the members, because one that stopped a moment ago still seems to be in touch. */
   async #silentElectors(): Promise<readonly string[]> {
     const members = await this.#context.group().survey();
-    return members
-      .filter(({ kind, last }) => kind !== 'learner' && last === undefined)
-      .map(({ name }) => name);
+    return members.filter(({ kind, last }) => kind !== 'learner' && last === undefined).map(({ name }) => name);
   }
 
   /** The silent member that loses its vote before a node gets one: the one that is replaced, or any if the others would be no majority. */

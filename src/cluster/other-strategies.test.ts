@@ -131,10 +131,7 @@ describe('A database that is not single-leader', () => {
     for (const { databases } of [leader, follower]) {
       expect(databases.replication('cart')).toMatchObject({ owners, settings: { r: 3 } });
     }
-    expect([asked, follower.databases.replication('cart')]).toEqual([
-      ['n3'],
-      leader.databases.replication('cart'),
-    ]);
+    expect([asked, follower.databases.replication('cart')]).toEqual([['n3'], leader.databases.replication('cart')]);
     await expect(replace('n3', 'n4')).rejects.toMatchObject({ status: 400 });
   });
 

@@ -102,20 +102,12 @@ it('says who of those that answer has more than this node', async () => {
 });
 
 it('says what keeps nodes apart that run, since correcting that loses nothing', async () => {
-  const { group } = groupOf([
-    member('n1', false),
-    member('n2', true),
-    member('n3', true),
-    member('n4', false),
-  ]);
+  const { group } = groupOf([member('n1', false), member('n2', true), member('n3', true), member('n4', false)]);
   const whyApart = (name: string) => (name === 'n1' ? 'The nodes need the same secret.' : undefined);
   const asked = promoteHere(group, { dryRun: true, force: true }, 'elected', undefined, whyApart);
   expect(await asked).toMatchObject({
     ok: true,
-    correct_first: [
-      'n1: The nodes need the same secret.',
-      expect.stringMatching(/^n3: It runs, .* full disk/),
-    ],
+    correct_first: ['n1: The nodes need the same secret.', expect.stringMatching(/^n3: It runs, .* full disk/)],
   });
 });
 
@@ -149,11 +141,7 @@ it('a removed node is told what it can be where nobody else is left', async () =
 });
 
 it('is not forced while a majority answers, and says what does it instead', async () => {
-  const { group, asked } = groupOf([
-    member('n1', false),
-    member('n2', true),
-    member('n3', true, { kind: 'witness' }),
-  ]);
+  const { group, asked } = groupOf([member('n1', false), member('n2', true), member('n3', true, { kind: 'witness' })]);
   const dry = await promoteHere(group, { dryRun: true, force: true }, 'elected');
   expect(dry).toMatchObject({ ok: false, refused: expect.stringContaining('2 of 3 voters') });
   await expect(promoteHere(group, force, 'elected')).rejects.toMatchObject({
@@ -178,11 +166,7 @@ it('is forced where a majority answers but can elect nobody: a witness has count
 });
 
 it('is not forced while another voter can be elected, and names that one', async () => {
-  const { group } = groupOf([
-    member('n1', false),
-    member('n2', true, at(100, 4)),
-    member('n3', true, at(101, 4)),
-  ]);
+  const { group } = groupOf([member('n1', false), member('n2', true, at(100, 4)), member('n3', true, at(101, 4))]);
   await expect(promoteHere(group, force, 'elected')).rejects.toMatchObject({
     reason: expect.stringContaining('use "tercet promote n3" without --force'),
   });
@@ -199,8 +183,7 @@ describe.each([
   {
     who: 'a learner',
     own: learner,
-    reason:
-      'n2 is a learner, which cannot lead: make it a voter first, with "tercet node promote n2", or name one.',
+    reason: 'n2 is a learner, which cannot lead: make it a voter first, with "tercet node promote n2", or name one.',
   },
   {
     who: 'a leader that removes itself',

@@ -34,8 +34,7 @@ export type AskLeaders = (voters: readonly string[]) => Promise<ReadonlyMap<stri
 export type WhyApart = (name: string) => string | undefined;
 
 /** The advice for a node that answers and has no log open. */
-const idle =
-  'It runs, but takes no part in the group: "tercet status" and its log say why, for example a full disk.';
+const idle = 'It runs, but takes no part in the group: "tercet status" and its log say why, for example a full disk.';
 
 const alone = 'nothing committed; async writes that only the old leader has are recovered when it returns';
 
@@ -59,9 +58,7 @@ export async function promoteHere(
   }
   const members = force ? await group.survey() : [];
   const staying = stayingVoters(status, members);
-  const plan = force
-    ? forcedPlan(status, { members, staying }, whyApart)
-    : ordinaryPlan(status, leaderChoice);
+  const plan = force ? forcedPlan(status, { members, staying }, whyApart) : ordinaryPlan(status, leaderChoice);
   const leaders = force ? await askLeaders(others(status)) : new Map<string, string | null>();
   // A forced leader drops entries that only another member has. So the member whose log is furthest has to be promoted.
   const isFurthest = [undefined, self].includes(successorAmong(members, self)?.name);
@@ -171,9 +168,7 @@ function forcedPlan(
 function lossText(unreachable: readonly string[], isOfLearner: boolean): string {
   const whose = unreachable.length === 0 ? 'other nodes' : unreachable.join(', ');
   const text = `what only ${whose} hold, acknowledged writes among it; it is recovered when they do`;
-  return isOfLearner
-    ? `${text}. No acknowledgement waited for this node, a learner: it may lack any of them`
-    : text;
+  return isOfLearner ? `${text}. No acknowledgement waited for this node, a learner: it may lack any of them` : text;
 }
 
 function isLearner({ id, members }: GroupStatus): boolean {
@@ -181,10 +176,7 @@ function isLearner({ id, members }: GroupStatus): boolean {
 }
 
 /** The order of logs in the Raft paper (§5.4.1): the later last term wins; with equal terms the longer log does. */
-function isLater(
-  last: { readonly index: number; readonly term: number },
-  { lastIndex, lastTerm }: GroupStatus,
-) {
+function isLater(last: { readonly index: number; readonly term: number }, { lastIndex, lastTerm }: GroupStatus) {
   return last.term > lastTerm || (last.term === lastTerm && last.index > lastIndex);
 }
 

@@ -38,11 +38,7 @@ export interface PreparedRevision {
  * @param ids the newest ids of its path, or all of them
  * @param isOldest whether the receiver speaks the oldest version
  */
-export function prepareRevision(
-  revision: WholeRevision,
-  ids: readonly string[],
-  isOldest: boolean,
-): PreparedRevision {
+export function prepareRevision(revision: WholeRevision, ids: readonly string[], isOldest: boolean): PreparedRevision {
   const { attachments: edits, body, id, parents = [], stamp } = revision;
   const attachments = edits.length === 0 ? undefined : attachmentsShape.encode(edits);
   const marks = isOldest || revision.marks === undefined ? undefined : Buffer.from(revision.marks);
@@ -53,10 +49,7 @@ export function prepareRevision(
   return { revision, ids, attachments, marks, bytesMax };
 }
 
-export function writeRevision(
-  writer: ByteWriter,
-  { revision, ids, attachments, marks }: PreparedRevision,
-): void {
+export function writeRevision(writer: ByteWriter, { revision, ids, attachments, marks }: PreparedRevision): void {
   const { body, deleted, id, parents, path, stamp } = revision;
   const isWhole = ids.length === path.ids.length;
   writer
@@ -96,8 +89,7 @@ export function readRevision(reader: ByteReader): { revision: WholeRevision; isW
   }
   const first = ids[0];
   if (first === undefined || start < ids.length) throw new GarbageError('a revision without its path');
-  const attachments =
-    (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
+  const attachments = (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
   const revision: Revision = revisionOf(start, first);
   const parents = (flags & flag.parents) === 0 ? undefined : readParents(reader);
   const stamp =

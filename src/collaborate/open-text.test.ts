@@ -105,10 +105,7 @@ it('puts the pieces of returning editors where Yjs does, and Yjs passes few othe
         applyUpdate(expected, encodeStateAsUpdate(doc));
         return take(text, encodeStateAsUpdate(doc));
       };
-      const [busy, ...away] = ids.map((clientID) => Object.assign(new Doc(), { clientID })) as [
-        Doc,
-        ...Doc[],
-      ];
+      const [busy, ...away] = ids.map((clientID) => Object.assign(new Doc(), { clientID })) as [Doc, ...Doc[]];
       away[0]!.getText('text').insert(0, 'base');
       for (const doc of [busy, ...away]) applyUpdate(doc, encodeStateAsUpdate(away[0]!));
       writeMuch(busy, at);

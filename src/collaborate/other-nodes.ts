@@ -108,8 +108,7 @@ export class OtherNodes {
   constructor(context: OtherNodesContext) {
     this.#context = context;
     context.awareness.on('update', ({ added, updated }: PresenceChange, origin: unknown) => {
-      if (origin instanceof OtherNode)
-        for (const client of [...added, ...updated]) origin.clients.add(client);
+      if (origin instanceof OtherNode) for (const client of [...added, ...updated]) origin.clients.add(client);
     });
   }
 

@@ -264,9 +264,7 @@ export class Page {
   #fitOf({ origin }: EditSteps, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
     const { guessed, hasGuess, isWhole, wasStored } = origin;
     const hasRival = this.hasGuessBeyond(known);
-    const isRelated = [...decodeStateVector(known).keys()].some((author) =>
-      this.doc.store.clients.has(author),
-    );
+    const isRelated = [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
     // The page has begun anew, as when a client has dropped the state that the editor has.
     if (hasRival && wasStored && !isRelated) return hasGuess ? 'awaited' : 'apart';
     if (!hasGuess) return 'new';

@@ -130,8 +130,7 @@ export class Pages implements Collaboration {
 
   async #serve(from: string, bytes: Uint8Array): Promise<Uint8Array> {
     const frame = decodeFrame(bytes);
-    if (frame.word === storeWord && this.#context.databases.has(frame.database))
-      return this.#storeFor(from, frame);
+    if (frame.word === storeWord && this.#context.databases.has(frame.database)) return this.#storeFor(from, frame);
     return this.#open.get(frame.database)?.pages.get(frame.id)?.serve(from, frame) ?? closedPage();
   }
 
@@ -218,8 +217,7 @@ export class Pages implements Collaboration {
   #refusalOfMemory(user: Tenant | undefined): TercetError | undefined {
     const isWithinShare = () => this.#memory.bytesOf(user) < this.#context.memoryOfUserBytesMax;
     if (user === undefined || isWithinShare()) return undefined;
-    for (const page of this.#all())
-      if (page.isSpareOf(user)) this.#drop(page, closeCodes.stopping, 'Nobody was here.');
+    for (const page of this.#all()) if (page.isSpareOf(user)) this.#drop(page, closeCodes.stopping, 'Nobody was here.');
     if (isWithinShare()) return undefined;
     const limit = 'liveMemoryOfUserBytesMax';
     const reason = `Your open documents take more memory than ${limit} allows.`;

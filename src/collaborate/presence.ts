@@ -22,11 +22,7 @@ interface Presence {
  * other editors say the same of everybody of whom they have not heard for a while.
  * @param own the numbers under which the sender shows itself
  */
-export function newsIn(
-  update: Uint8Array,
-  { meta }: Awareness,
-  own: ReadonlySet<number>,
-): readonly Presence[] {
+export function newsIn(update: Uint8Array, { meta }: Awareness, own: ReadonlySet<number>): readonly Presence[] {
   const decoder = createDecoder(update);
   const news: Presence[] = [];
   for (let left = readVarUint(decoder); left > 0; left--) {

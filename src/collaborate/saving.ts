@@ -97,8 +97,7 @@ export class Saving {
 
   #dueMs({ lastMs, sinceMs }: { readonly sinceMs: number; readonly lastMs: number }): number {
     const { limits, turn } = this.#context;
-    const retryMs =
-      this.#failures === 0 ? 0 : limits.pauseMs * 2 ** Math.min(this.#failures, retriesDoubledMax);
+    const retryMs = this.#failures === 0 ? 0 : limits.pauseMs * 2 ** Math.min(this.#failures, retriesDoubledMax);
     return Math.min(lastMs + limits.pauseMs, sinceMs + limits.waitMsMax) + turn() * limits.turnMs + retryMs;
   }
 

@@ -127,8 +127,7 @@ export class StoredText {
     for (;;) {
       const result = await runJob({ tenant: this.#tenant, name: 'storedEdits', read });
       const isWanted = () => taken === this.#taken && !this.#text.doc.isDestroyed;
-      if (result.kind === 'edits')
-        return this.#text.inTurn(this.#tenant, () => this.#add(result, taking, isWanted));
+      if (result.kind === 'edits') return this.#text.inTurn(this.#tenant, () => this.#add(result, taking, isWanted));
       if (!isWanted()) return;
       needed.push(...this.#withOlder(result.revisions, needed.length));
     }

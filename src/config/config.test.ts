@@ -23,32 +23,25 @@ describe('defaults', () => {
     expect(resolveOptions({ ...minimal, limits: { jsonDepthMax: 10 } }).limits.jsonDepthMax).toBe(10);
     expect(resolveOptions({ ...minimal, limits: { jsonDepthMax: 1e9 } }).limits.jsonDepthMax).toBe(1_000);
     for (const jsonDepthMax of [0, -1, 1.5, Number.NaN]) {
-      expect(() => resolveOptions({ ...minimal, limits: { jsonDepthMax } })).toThrow(
-        /jsonDepthMax.*default is 256/,
-      );
+      expect(() => resolveOptions({ ...minimal, limits: { jsonDepthMax } })).toThrow(/jsonDepthMax.*default is 256/);
     }
   });
 });
 
 test.each(['mesh', 'star', 'star:', ''])('%j is no topology', (text) => {
   const topology = text as 'ring';
-  expect(() => resolveOptions({ ...minimal, topology })).toThrow(
-    'use all, ring, or star:REGION (--topology)',
-  );
+  expect(() => resolveOptions({ ...minimal, topology })).toThrow('use all, ring, or star:REGION (--topology)');
   expect(resolveOptions({ ...minimal, topology: 'star:seoul' }).topology).toBe('star:seoul');
 });
 
 describe('safety', () => {
-  test.each([
-    '0.0.0.0:5984',
-    '[::]:5984',
-    '10.0.0.1:5984',
-    'db.example.com:5984',
-    '127.0.0.1.example.com:80',
-  ])('without an admin %s is refused, and the flag to add is named', (listen) => {
-    expect(() => resolveOptions({ ...minimal, listen })).toThrow(/--admin USER:PASSWORD/);
-    expect(resolveOptions({ ...minimal, listen, admins: { anna: 'secret' } }).listen.port).toBeGreaterThan(0);
-  });
+  test.each(['0.0.0.0:5984', '[::]:5984', '10.0.0.1:5984', 'db.example.com:5984', '127.0.0.1.example.com:80'])(
+    'without an admin %s is refused, and the flag to add is named',
+    (listen) => {
+      expect(() => resolveOptions({ ...minimal, listen })).toThrow(/--admin USER:PASSWORD/);
+      expect(resolveOptions({ ...minimal, listen, admins: { anna: 'secret' } }).listen.port).toBeGreaterThan(0);
+    },
+  );
 
   test.each(['127.0.0.1:0', 'localhost:5984', '[::1]:5984', '127.8.8.8:1', '5984'])(
     'without an admin %s is fine',
@@ -124,12 +117,9 @@ describe('peers', () => {
   });
 });
 
-test.each(['', 'a b', '../x', '-n1', 'n/1', 'x'.repeat(64)])(
-  '"%s" is refused as a name of a node',
-  (name) => {
-    expect(() => resolveOptions({ ...minimal, name })).toThrow(/cannot be a node's name/);
-  },
-);
+test.each(['', 'a b', '../x', '-n1', 'n/1', 'x'.repeat(64)])('"%s" is refused as a name of a node', (name) => {
+  expect(() => resolveOptions({ ...minimal, name })).toThrow(/cannot be a node's name/);
+});
 
 test.each([
   'app.example.com',

@@ -393,9 +393,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
   refuseUnknown('option', options, [...Object.keys(optionNames), ...perUserNames]);
   const name = options.name ?? 'n1';
   if (!isNodeName(name)) {
-    throw new OptionsError(
-      `"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`,
-    );
+    throw new OptionsError(`"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`);
   }
   const settings: NodeSettings = {
     dataDirectory: checkedDirectory(options),
@@ -435,9 +433,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
 function checkedDirectory({ dataDirectory, memory = false }: OpenOptions): string {
   if (dataDirectory === '') throw new OptionsError('The data directory (--data DIR) is empty: name one.');
   if (memory === (dataDirectory !== undefined))
-    throw new OptionsError(
-      'A node keeps its data in one place: give either `dataDirectory` or `memory: true`.',
-    );
+    throw new OptionsError('A node keeps its data in one place: give either `dataDirectory` or `memory: true`.');
   return dataDirectory ?? '(memory)';
 }
 
@@ -447,22 +443,11 @@ function checkedTopology(topology: Topology): Topology {
 }
 
 /** A node that others can reach must be protected before it starts, not after somebody has found it. */
-function checkSafety({
-  copy,
-  isListening,
-  listen,
-  admins,
-  noAdmin,
-  join,
-  peers,
-  secret,
-}: NodeSettings): void {
+function checkSafety({ copy, isListening, listen, admins, noAdmin, join, peers, secret }: NodeSettings): void {
   if (noAdmin && admins.size > 0)
     throw new OptionsError('A node has an admin (--admin) or none (--no-admin): keep one.');
   if (!isListening && (peers.length > 0 || join !== undefined))
-    throw new OptionsError(
-      'Peers reach a node at its port: leave out `listen: false`, or `peers` and `join`.',
-    );
+    throw new OptionsError('Peers reach a node at its port: leave out `listen: false`, or `peers` and `join`.');
   if (copy === 'new-cluster' && (peers.length > 0 || join !== undefined)) {
     throw new OptionsError(
       'A cluster of its own (--new-cluster) begins with one node: leave out --peers and --join, and add others with "tercet node add".',
@@ -500,9 +485,7 @@ export function parseAddress(text: string): Address {
   const match = /^(?:(?:\[([0-9A-Fa-f:.]+)\]|([^:[\]\s/]+)):)?(\d{1,5})$/.exec(text);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
-    throw new OptionsError(
-      `Cannot listen on "${text}": write HOST:PORT, for example --listen 127.0.0.1:5984.`,
-    );
+    throw new OptionsError(`Cannot listen on "${text}": write HOST:PORT, for example --listen 127.0.0.1:5984.`);
   }
   return { host: pinned(match[1] ?? match[2] ?? '127.0.0.1'), port };
 }
@@ -535,14 +518,12 @@ function otherNodes(name: string, peers: Readonly<Record<string, string>>): Peer
     );
   }
   const twice = all.find((peer, index) => all.findIndex((other) => other.url === peer.url) !== index);
-  if (twice !== undefined)
-    throw new OptionsError(`Two peers have the same URL ${twice.url}: correct --peers.`);
+  if (twice !== undefined) throw new OptionsError(`Two peers have the same URL ${twice.url}: correct --peers.`);
   return all.filter((peer) => peer.name !== name);
 }
 
 function checkedPeerUrl(name: string, text: string): string {
-  if (!isNodeName(name))
-    throw new OptionsError(`"${name}" in --peers cannot be a node's name: use for example n2.`);
+  if (!isNodeName(name)) throw new OptionsError(`"${name}" in --peers cannot be a node's name: use for example n2.`);
   const url = nodeUrl(text);
   if (url === undefined) {
     throw new OptionsError(
@@ -573,9 +554,7 @@ function ownUrl(name: string, { advertise, join, peers = {} }: OpenOptions): str
 
 function tlsSettings({ tlsCa, tlsCert, tlsKey, tlsOptional = false }: OpenOptions): TlsSettings {
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
-    throw new OptionsError(
-      'A certificate and its key belong together: give both --tls-cert FILE and --tls-key FILE.',
-    );
+    throw new OptionsError('A certificate and its key belong together: give both --tls-cert FILE and --tls-key FILE.');
   }
   if (tlsOptional && tlsCert === undefined) {
     throw new OptionsError(
@@ -623,8 +602,7 @@ function perUserValues(options: PerUserOptions): ReadonlyMap<string, string> {
 }
 
 function hashIterations(count: number | undefined): number | undefined {
-  if (count === undefined || (Number.isInteger(count) && count >= 1 && count <= hashIterationsMax))
-    return count;
+  if (count === undefined || (Number.isInteger(count) && count >= 1 && count <= hashIterationsMax)) return count;
   throw new OptionsError(`passwordIterations must be a whole number from 1 to ${hashIterationsMax}.`);
 }
 
@@ -662,9 +640,7 @@ function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
   for (const name of adjustableLimits) {
     const value = overrides[name] ?? limits[name];
     if (!Number.isSafeInteger(value) || value < 1) {
-      throw new OptionsError(
-        `The limit ${name} must be a whole number above 0; its default is ${limits[name]}.`,
-      );
+      throw new OptionsError(`The limit ${name} must be a whole number above 0; its default is ${limits[name]}.`);
     }
     resolved[name] = value;
   }

@@ -30,9 +30,7 @@ type Logged = {
   [Name in StrategyName]: (typeof strategies)[Name]['isLogged'] extends true ? Name : never;
 }[StrategyName];
 
-export function isLogged<Any extends Replicated>(
-  replication: Any,
-): replication is Any & { readonly strategy: Logged } {
+export function isLogged<Any extends Replicated>(replication: Any): replication is Any & { readonly strategy: Logged } {
   return strategies[replication.strategy].isLogged;
 }
 
@@ -40,8 +38,6 @@ type Pulled = {
   [Name in StrategyName]: (typeof strategies)[Name]['isPulled'] extends true ? Name : never;
 }[StrategyName];
 
-export function isPulled<Any extends Replicated>(
-  replication: Any,
-): replication is Any & { readonly strategy: Pulled } {
+export function isPulled<Any extends Replicated>(replication: Any): replication is Any & { readonly strategy: Pulled } {
   return strategies[replication.strategy].isPulled;
 }

@@ -44,11 +44,7 @@ describe('Edits', () => {
     const database = await openTestDatabase();
     const first = await write(database, 'x', { n: 1 });
     await write(database, 'x', { n: 2 }, first);
-    const outcomes = await database.edit([
-      edit('x', { n: 3 }),
-      edit('x', { n: 3 }, first),
-      edit('nobody', {}, first),
-    ]);
+    const outcomes = await database.edit([edit('x', { n: 3 }), edit('x', { n: 3 }, first), edit('nobody', {}, first)]);
     expect(outcomes.map((outcome) => outcome.kind === 'failed' && outcome.error.error)).toEqual(
       Array(3).fill('conflict'),
     );
@@ -120,8 +116,7 @@ describe('Edits', () => {
     const database = await openTestDatabase();
     const first = await write(database, 'x', { n: 0, filler: 'f'.repeat(4_000_000) });
     let base = first;
-    for (let n = 1; n < 12; n++)
-      base = await write(database, 'x', { n, filler: 'f'.repeat(4_000_000) }, base);
+    for (let n = 1; n < 12; n++) base = await write(database, 'x', { n, filler: 'f'.repeat(4_000_000) }, base);
     await expect.poll(() => database.read('x', { revision: first }).kind).toBe('missing');
     expect(database.read('x').kind).toBe('found');
   });

@@ -14,12 +14,7 @@ import { keyKinds } from '../store/keys.ts';
 import type { CommitOptions, Operation } from '../store/store.ts';
 import { WriteAdmission } from './admission/write-admission.ts';
 import { BackgroundResolver } from './conflicts/background-resolver.ts';
-import {
-  type ConflictsPage,
-  type ConflictsQuery,
-  listConflicts,
-  notListedYet,
-} from './conflicts/conflict-list.ts';
+import { type ConflictsPage, type ConflictsQuery, listConflicts, notListedYet } from './conflicts/conflict-list.ts';
 import { ConflictRules } from './conflicts/conflict-policy.ts';
 import {
   type ExplainedConflict,
@@ -32,12 +27,7 @@ import { ReplicaFeed } from './feed/replica-feed.ts';
 import { Gate, isSwitched } from './gate.ts';
 import type { HashTree } from './leaderless/hash-tree.ts';
 import { LeaderlessPart } from './leaderless/leaderless.ts';
-import {
-  type LocalDocument,
-  type LocalDocumentsQuery,
-  localDocuments,
-  readLocal,
-} from './local-documents.ts';
+import { type LocalDocument, type LocalDocumentsQuery, localDocuments, readLocal } from './local-documents.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
@@ -61,13 +51,7 @@ import { expectNewDocuments } from './new-documents.ts';
 import { allDocuments, allDocumentsByIds } from './reading/all-documents.ts';
 import { type History, readHistory } from './reading/history.ts';
 import type { DifferenceOptions, DocumentContext, OpenOptions } from './reading/reads.ts';
-import {
-  countRevisions,
-  marksOf,
-  openRevisions,
-  readDocument,
-  revisionsDifference,
-} from './reading/reads.ts';
+import { countRevisions, marksOf, openRevisions, readDocument, revisionsDifference } from './reading/reads.ts';
 import { type DatabaseSnapshot, snapshotOf } from './reading/snapshot.ts';
 import { readSynced } from './reading/synced-reads.ts';
 import { Mending } from './repair/mending.ts';
@@ -120,8 +104,7 @@ export class Database {
     const has = (key: Uint8Array) => unlessLost(() => store.get(key)) !== undefined;
     this.name = context.name;
     this.incarnation = context.incarnation;
-    this.isLacking =
-      context.isLogged === true && counters.lastSequence === 0 && has(keys.single(keyKinds.lacking));
+    this.isLacking = context.isLogged === true && counters.lastSequence === 0 && has(keys.single(keyKinds.lacking));
     this.#hasLostData = has(keys.single(keyKinds.lostData));
     this.#context = {
       ...context,
@@ -170,20 +153,12 @@ export class Database {
    * `open_revs`: every leaf of the tree that CouchDB's clients see, or the named revisions. An unknown document has no
    * leaves, and each of its named revisions is missing.
    */
-  readOpenRevisions(
-    id: string,
-    wanted: 'all' | readonly string[],
-    options: OpenOptions = {},
-  ): OpenRevision[] {
+  readOpenRevisions(id: string, wanted: 'all' | readonly string[], options: OpenOptions = {}): OpenRevision[] {
     return [...this.openRevisions(id, wanted, options)];
   }
 
   /** Like {@link readOpenRevisions}, but reads one revision at a time. */
-  openRevisions(
-    id: string,
-    wanted: 'all' | readonly string[],
-    options: OpenOptions = {},
-  ): Iterable<OpenRevision> {
+  openRevisions(id: string, wanted: 'all' | readonly string[], options: OpenOptions = {}): Iterable<OpenRevision> {
     return openRevisions(this.#records, id, wanted, options);
   }
 
@@ -344,10 +319,7 @@ export class Database {
   }
 
   /** Streams a content out, from byte `start` up to but not including `end`. */
-  readBlob(
-    blob: string,
-    range?: { readonly start: number; readonly end: number },
-  ): AsyncIterable<Uint8Array> {
+  readBlob(blob: string, range?: { readonly start: number; readonly end: number }): AsyncIterable<Uint8Array> {
     this.mustExist();
     return this.blobs.read(blob, range);
   }

@@ -82,12 +82,7 @@ const multiLeader: Replication = { strategy: 'multi-leader' };
 
 const NAME = /^[a-z][a-z0-9_$()+/-]*$/;
 export const templatesDatabase = '_templates';
-const SYSTEM_NAMES: ReadonlySet<string> = new Set([
-  '_users',
-  '_replicator',
-  '_global_changes',
-  templatesDatabase,
-]);
+const SYSTEM_NAMES: ReadonlySet<string> = new Set(['_users', '_replicator', '_global_changes', templatesDatabase]);
 const ILLEGAL_NAME =
   'Only lowercase characters (a-z), digits (0-9), and any of the characters _, $, (, ), +, -, and / are allowed. Must begin with a letter.';
 const SWEEP_KEYS_PER_BATCH = 2_000;
@@ -242,9 +237,7 @@ export class Databases {
   async deleteUnused(name: string): Promise<void> {
     const database = this.#open.get(name);
     const isUnused = () =>
-      this.#open.get(name) === database &&
-      database?.place === 0 &&
-      this.replication(name).reference === undefined;
+      this.#open.get(name) === database && database?.place === 0 && this.replication(name).reference === undefined;
     if (!isUnused()) return;
     await this.exchange({ placed: [], dropped: [name] }, async (operations) => {
       if (!isUnused()) return false;
@@ -277,10 +270,7 @@ export class Databases {
         incarnation,
         ...(replication && { replication }),
       };
-      await this.#context.store.commit([
-        { kind: 'delete', key: catalogKey(name) },
-        putRecord(newName, record),
-      ]);
+      await this.#context.store.commit([{ kind: 'delete', key: catalogKey(name) }, putRecord(newName, record)]);
       this.#forget(name);
       await database.retire();
       await this.load(newName, record);
@@ -535,12 +525,10 @@ export class Databases {
     if (this.#open.get(name)?.isLacking === true) this.#lacking.add(name);
     else this.#lacking.delete(name);
     const before = this.replication(name);
-    if ('identity' in before && this.nameOf(before.identity) === name)
-      this.#namesByIdentity.delete(before.identity);
+    if ('identity' in before && this.nameOf(before.identity) === name) this.#namesByIdentity.delete(before.identity);
     if (replication === undefined) this.#replications.delete(name);
     else this.#replications.set(name, replication);
-    if (replication !== undefined && 'identity' in replication)
-      this.#namesByIdentity.set(replication.identity, name);
+    if (replication !== undefined && 'identity' in replication) this.#namesByIdentity.set(replication.identity, name);
     this.#open.get(name)?.gate.follow(replication?.switching?.closed);
     // The rule of a leaderless database is a part of its record.
     if (replication?.settings !== undefined) this.#open.get(name)?.settleConflicts();
@@ -557,9 +545,7 @@ export class Databases {
   }
 }
 
-export function openDatabases(
-  context: DatabasesContext & { readonly routeWrites?: RouteWrites },
-): Promise<Databases> {
+export function openDatabases(context: DatabasesContext & { readonly routeWrites?: RouteWrites }): Promise<Databases> {
   return new Databases(context).open(context.routeWrites);
 }
 
@@ -590,10 +576,7 @@ function beingReplaced() {
 }
 
 function noneOfItsOwn(name: string) {
-  return failure(
-    'not_found',
-    `The database ${JSON.stringify(name)} belongs to the cluster, not to this node alone.`,
-  );
+  return failure('not_found', `The database ${JSON.stringify(name)} belongs to the cluster, not to this node alone.`);
 }
 
 function nodeClosed(): TercetError {

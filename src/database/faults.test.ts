@@ -156,9 +156,7 @@ describe('A database that is deleted', () => {
 describe('What is no document', () => {
   it('cannot be written under a local id by an edit or a replication', async () => {
     const database = await openTestDatabase();
-    expect(await database.edit([edit('_local/x', {})])).toMatchObject([
-      { kind: 'failed', error: { status: 400 } },
-    ]);
+    expect(await database.edit([edit('_local/x', {})])).toMatchObject([{ kind: 'failed', error: { status: 400 } }]);
     expect(await database.insert([arrival('_local/x', 1, [a])])).toMatchObject([{ error: { status: 400 } }]);
   });
 });

@@ -37,8 +37,7 @@ class Passage {
   follow<Result>(work: Promise<Result>): Promise<Result> {
     const leave = () => {
       this.#count -= 1;
-      if (this.#count === 0 && this.#onEmpty !== undefined)
-        for (const tell of this.#onEmpty.splice(0)) tell();
+      if (this.#count === 0 && this.#onEmpty !== undefined) for (const tell of this.#onEmpty.splice(0)) tell();
     };
     this.#count += 1;
     work.then(leave, leave);
@@ -119,12 +118,10 @@ export class Gate {
 
   /** Resolves when the present closing is over. @throws TercetError when the replica was retired, or the wait is too long */
   async opened(): Promise<void> {
-    const isOver =
-      this.#closing === undefined || (await within(this.#clock, leaderWaitMs, this.#closing.ended));
+    const isOver = this.#closing === undefined || (await within(this.#clock, leaderWaitMs, this.#closing.ended));
     if (this.#refusal !== undefined) throw this.#refusal;
     if (isOver !== true) {
-      const reason =
-        'The database is being switched, and this node has not heard the outcome; nothing was changed.';
+      const reason = 'The database is being switched, and this node has not heard the outcome; nothing was changed.';
       throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
     }
   }

@@ -61,9 +61,7 @@ export function applyLocal(turn: Turn, context: LocalContext, write: LocalWrite)
     return '0-0';
   }
   // The client may know a later revision from another replica. The new one must be later than that too.
-  const [before, known] = [current?.revision, write.base].map((one) =>
-    one === undefined ? 0 : countOf(one),
-  );
+  const [before, known] = [current?.revision, write.base].map((one) => (one === undefined ? 0 : countOf(one)));
   if (known! > Math.max(before!, countKnownMax)) throw failure('conflict');
   const count = Math.min(Math.max(before!, known!) + 1, countMax);
   turn.add({ kind: 'put', key, value: encodeLocal(count, write.body) });
@@ -85,10 +83,7 @@ export function keepLaterLocal(turn: Turn, context: LocalContext, version: Local
 /** The version that was written more often is later. Of two that were written equally often, it is the one with the greater text. */
 export function isLaterLocal(version: LocalVersion, present: LocalDocument | undefined): boolean {
   if (present === undefined && version.body === undefined) return false;
-  const [count, countHere] = [
-    countOf(version.revision),
-    present === undefined ? 0 : countOf(present.revision),
-  ];
+  const [count, countHere] = [countOf(version.revision), present === undefined ? 0 : countOf(present.revision)];
   const isGreater = version.body === undefined || Buffer.compare(version.body, present?.body ?? noBytes) > 0;
   return count > countHere || (count === countHere && isGreater);
 }

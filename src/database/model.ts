@@ -397,8 +397,7 @@ export type Replication =
       readonly movesAfter?: number;
     })
   | (Extract<ReplicationChoice, { strategy: 'multi-leader' }> & GroupReference & SharedIdentity & InRegion)
-  | (Extract<ReplicationChoice, { strategy: 'single-leader' }> &
-      GroupReference & { readonly region?: undefined })
+  | (Extract<ReplicationChoice, { strategy: 'single-leader' }> & GroupReference & { readonly region?: undefined })
   | (Extract<ReplicationChoice, { strategy: 'leaderless' }> &
       GroupReference &
       SharedIdentity & { readonly region?: undefined });

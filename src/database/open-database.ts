@@ -34,9 +34,7 @@ async function openStored(context: DatabaseContext): Promise<Database> {
   const settings = decodeSettings(context.store.get(context.keys.single(keyKinds.settings)));
   const noted = countersIn(context);
   const counters =
-    noted === 'lost'
-      ? await countersAnew(context)
-      : countersAfterSwitch(noted, context.leaderless !== undefined);
+    noted === 'lost' ? await countersAnew(context) : countersAfterSwitch(noted, context.leaderless !== undefined);
   const tree = context.leaderless && (await openHashTree(context, counters.leaderless?.deltas));
   const buckets = await readBuckets(context, counters.lastSequence);
   const designs = counters.lastSequence === 0 ? [] : await readDesigns(context);

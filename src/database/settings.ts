@@ -53,13 +53,9 @@ export function decodeSettings(record: Uint8Array | undefined): DatabaseSettings
 }
 
 /** Records of earlier releases can have the members under the old name `readers`, beside an empty group `members`. */
-function withReaders({
-  readers,
-  ...security
-}: SecurityObject & { readonly readers?: unknown }): SecurityObject {
+function withReaders({ readers, ...security }: SecurityObject & { readonly readers?: unknown }): SecurityObject {
   const { names, roles } = security.members;
-  if (names.length > 0 || roles.length > 0 || typeof readers !== 'object' || readers === null)
-    return security;
+  if (names.length > 0 || roles.length > 0 || typeof readers !== 'object' || readers === null) return security;
   const listOf = (name: 'names' | 'roles') => {
     const list = (readers as Readonly<Record<string, unknown>>)[name];
     return Array.isArray(list) ? list.map(String) : [];

@@ -38,12 +38,7 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 
 /** @returns the apps with their addresses; none when they are not built. They are served until the process ends. */
-export async function serveApps({
-  directory,
-  port,
-  nodes,
-  invitation,
-}: AppsOptions): Promise<readonly DevApp[]> {
+export async function serveApps({ directory, port, nodes, invitation }: AppsOptions): Promise<readonly DevApp[]> {
   const names = appsIn(directory);
   if (names.length === 0) return [];
   const server = createServer((request, response) => {

@@ -30,17 +30,7 @@ import { checkSharing, shareApps } from './sharing.ts';
 import { stopStrays } from './strays.ts';
 
 /** One for each node: all of them take writes to multi-leader databases by themselves. */
-const regions = [
-  'seoul',
-  'oregon',
-  'paris',
-  'mumbai',
-  'lagos',
-  'sydney',
-  'dublin',
-  'toronto',
-  'lima',
-] as const;
+const regions = ['seoul', 'oregon', 'paris', 'mumbai', 'lagos', 'sydney', 'dublin', 'toronto', 'lima'] as const;
 /** The example apps have a port above those of nine nodes. */
 const appsPortDistance = 9;
 
@@ -64,8 +54,7 @@ export class DevCluster {
 
   /** @throws OptionsError */
   constructor(options: DevOptions, progress: Progress) {
-    if (options.share !== undefined)
-      checkSharing({ address: options.share, directory: builtFile('examples') });
+    if (options.share !== undefined) checkSharing({ address: options.share, directory: builtFile('examples') });
     this.#options = options;
     this.#progress = progress;
   }
@@ -111,11 +100,7 @@ export class DevCluster {
     const peers = names.map((name, index) => `${name}=http://127.0.0.1:${ports[index]}`).join(',');
     progress.show(`Starting ${names.length} nodes…`);
     for (const [index, name] of names.entries()) {
-      const [listen, data, region] = [
-        `127.0.0.1:${ports[index]}`,
-        join(directory.path, name),
-        regions[index]!,
-      ];
+      const [listen, data, region] = [`127.0.0.1:${ports[index]}`, join(directory.path, name), regions[index]!];
       const command = [
         ...[nodeProgram(), this.#options.program, 'serve', '--node', name, '--listen', listen],
         ...['--data', data, '--peers', peers, '--region', region, '--cluster', directory.cluster],
@@ -123,12 +108,8 @@ export class DevCluster {
       ];
       const onLog = (line: string) => progress.print(readable(line, name));
       const onEnd = (how: string) =>
-        progress.print(
-          `\n${name} ${how}. Start it again with:\n\n   ${command.map(shellWord).join(' ')} &\n`,
-        );
-      this.#started.push(
-        startDevNode({ name, data, command, url: `http://${listen}`, region, onLog, onEnd }),
-      );
+        progress.print(`\n${name} ${how}. Start it again with:\n\n   ${command.map(shellWord).join(' ')} &\n`);
+      this.#started.push(startDevNode({ name, data, command, url: `http://${listen}`, region, onLog, onEnd }));
     }
     return Promise.all(this.#started).catch((error: Error) => {
       throw new OptionsError(error.message);
@@ -143,8 +124,7 @@ async function startApps(
 ): Promise<Pick<Guide, 'apps' | 'invitation'>> {
   const { ports } = await choosePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
   const served = { directory: builtFile('examples'), nodes };
-  const invitation =
-    share && (await shareApps({ ...served, port: ports[1]!, address: share, key: sharingKey(data) }));
+  const invitation = share && (await shareApps({ ...served, port: ports[1]!, address: share, key: sharingKey(data) }));
   return { apps: await serveApps({ ...served, port: ports[0]!, invitation }), invitation };
 }
 
@@ -175,9 +155,7 @@ function tellTaken({ taken, ports }: PortChoice, progress: Progress): void {
 function nodeProgram(): string {
   const directories = (process.env.PATH ?? '').split(delimiter);
   const found = directories.map((directory) => join(directory, 'node')).find((path) => existsSync(path));
-  return found !== undefined && realpathSync(found) === realpathSync(process.execPath)
-    ? 'node'
-    : process.execPath;
+  return found !== undefined && realpathSync(found) === realpathSync(process.execPath) ? 'node' : process.execPath;
 }
 
 function readable(line: string, name: string): string {

@@ -65,8 +65,7 @@ export function findDevDirectory(directory: string): DevDirectory | undefined {
 
 /** Deletes the data of all nodes. None of them may be running. */
 export function emptyDevDirectory({ path, nodes }: DevDirectory): void {
-  for (const name of [...nodes, pouchdbCopy, keyName])
-    rmSync(join(path, name), { recursive: true, force: true });
+  for (const name of [...nodes, pouchdbCopy, keyName]) rmSync(join(path, name), { recursive: true, force: true });
 }
 
 /**
@@ -134,8 +133,7 @@ function readMarker(path: string): Marker | undefined {
 function parseMarker(text: string): Marker | undefined {
   try {
     const { createdBy, cluster, nodes, run } = JSON.parse(text) as Partial<Record<string, unknown>>;
-    const isOurs =
-      createdBy === 'tercet dev' && typeof cluster === 'string' && /^[0-9a-f]{32}$/.test(cluster);
+    const isOurs = createdBy === 'tercet dev' && typeof cluster === 'string' && /^[0-9a-f]{32}$/.test(cluster);
     // The names become paths that --fresh deletes, so only names of the expected form are accepted.
     if (!isOurs || !Array.isArray(nodes) || !nodes.every((node) => nodePattern.test(String(node)))) {
       return undefined;
@@ -152,8 +150,6 @@ function isRun(value: unknown): value is DevRun {
   return (
     Number.isSafeInteger(pid) &&
     Array.isArray(nodes) &&
-    nodes.every(
-      (node) => nodePattern.test(node?.name) && URL.canParse(node.url) && Number.isSafeInteger(node.pid),
-    )
+    nodes.every((node) => nodePattern.test(node?.name) && URL.canParse(node.url) && Number.isSafeInteger(node.pid))
   );
 }

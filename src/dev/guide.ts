@@ -206,8 +206,7 @@ export function guideText(guide: Guide): string {
     data,
   ]);
   const things = thingsToTry(guide).map(
-    ({ title, lines }, index) =>
-      `${index + 1}. ${title}\n\n${lines.map((line) => `   ${line}`).join('\n')}\n`,
+    ({ title, lines }, index) => `${index + 1}. ${title}\n\n${lines.map((line) => `   ${line}`).join('\n')}\n`,
   );
   return [
     tableText([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),

@@ -14,8 +14,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 describe('the directory', () => {
   const at = () => join(directory, 'dev');
-  const open = (names: readonly string[] = ['n1', 'n2']) =>
-    prepareDevDirectory(at(), names, findDevDirectory(at()));
+  const open = (names: readonly string[] = ['n1', 'n2']) => prepareDevDirectory(at(), names, findDevDirectory(at()));
   const put = (name: string) => {
     mkdirSync(join(at(), name), { recursive: true });
     writeFileSync(join(at(), name, 'data'), 'x');
@@ -88,10 +87,6 @@ describe('the sample', () => {
       country: 'KR',
     }));
     writeFileSync(file, gzipSync(events.map((event) => JSON.stringify(event)).join('\n')));
-    expect(readCalendar(file, 2027).map(({ _id }) => _id)).toEqual([
-      '2026-01-01',
-      '2027-01-01',
-      '2028-01-01',
-    ]);
+    expect(readCalendar(file, 2027).map(({ _id }) => _id)).toEqual(['2026-01-01', '2027-01-01', '2028-01-01']);
   });
 });

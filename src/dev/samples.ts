@@ -127,8 +127,7 @@ async function leaderOf(node: RunningNode): Promise<string | undefined> {
 /** The memos need merged texts. A directory of an earlier release has their database with the rule `merge`. */
 async function mergeTextsIn(node: RunningNode, path: string): Promise<void> {
   const { replication } = await call<{ replication?: { resolver?: string } }>(node, 'GET', path);
-  if (replication?.resolver === 'merge')
-    await call(node, 'PUT', `${path}/_replication`, { resolver: 'text' });
+  if (replication?.resolver === 'merge') await call(node, 'PUT', `${path}/_replication`, { resolver: 'text' });
 }
 
 /**

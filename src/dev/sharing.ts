@@ -32,9 +32,7 @@ const uninvited =
 export function checkSharing({ address, directory }: Pick<Sharing, 'address' | 'directory'>): void {
   const own = [...networkAddresses(), '127.0.0.1'];
   if (!own.includes(address)) {
-    throw new OptionsError(
-      `--share must be an address of this machine (${own.join(', ')}), not "${address}".`,
-    );
+    throw new OptionsError(`--share must be an address of this machine (${own.join(', ')}), not "${address}".`);
   }
   if (appsIn(directory).length === 0) {
     throw new OptionsError('--share needs the example apps: run "npm start" in a checkout of Tercet.');
@@ -86,10 +84,7 @@ function isSame(given: string, secret: string): boolean {
   return timingSafeEqual(digestOf(given), digestOf(secret));
 }
 
-function toNode(
-  { url = '', method, headers }: IncomingMessage,
-  { nodes, key }: Sharing,
-): ClientRequest | undefined {
+function toNode({ url = '', method, headers }: IncomingMessage, { nodes, key }: Sharing): ClientRequest | undefined {
   const [, given = '', name, path] = /^\/nodes\/(\w+)\/(\w+)(\/[!-~]*)$/.exec(url) ?? [];
   if (!isSame(given, key)) return undefined;
   const node = nodes.find((each) => each.name === name);

@@ -26,10 +26,7 @@ const pollMs = 100;
  * Resolves once no process uses the data of any node. `onStray` is called for each node that is told to stop.
  * @throws OptionsError when another `tercet dev` runs here, or an unknown process holds a directory
  */
-export async function stopStrays(
-  directory: DevDirectory,
-  onStray: (name: string, pid: number) => void,
-): Promise<void> {
+export async function stopStrays(directory: DevDirectory, onStray: (name: string, pid: number) => void): Promise<void> {
   for (const name of directory.nodes) await release(directory, name, onStray);
 }
 

@@ -123,8 +123,7 @@ export class OpenDevice extends Listeners implements Device {
     const { nodes, onFault, storage } = this.#shared;
     let name = given;
     this.#checkForm(given);
-    if (name === undefined)
-      name = (await nodes.json<{ userCtx: { name: string } }>('/_session', {})).userCtx.name;
+    if (name === undefined) name = (await nodes.json<{ userCtx: { name: string } }>('/_session', {})).userCtx.name;
     else {
       const body = { name, password };
       await this.#leaving;
@@ -212,8 +211,7 @@ export class OpenDevice extends Listeners implements Device {
     for (const database of this.#opened.keys()) {
       const name = nameFor(user, database.givenName);
       // A database that was made while nobody was signed in may become one that is open already.
-      if ([...this.#opened.keys()].some((each) => each !== database && each.givenName === name))
-        database.leave();
+      if ([...this.#opened.keys()].some((each) => each !== database && each.givenName === name)) database.leave();
       else database.start();
     }
     this.tell();

@@ -49,8 +49,7 @@ function parseAttachment(name: string, attachment: Readonly<Record<string, unkno
   const revpos = wholeNumber(name, attachment, 'revpos');
   const digest = text(name, attachment, 'digest');
   const origin = revpos === undefined ? {} : { revpos };
-  if (attachment.stub === true)
-    return { kind: 'stub', name, ...origin, ...(digest === undefined ? {} : { digest }) };
+  if (attachment.stub === true) return { kind: 'stub', name, ...origin, ...(digest === undefined ? {} : { digest }) };
   const contentType = text(name, attachment, 'content_type') ?? contentTypeDefault;
   checkContentType(name, contentType);
   const encoding = contentEncoding(name, attachment);
@@ -86,21 +85,13 @@ function contentEncoding(name: string, attachment: Readonly<Record<string, unkno
   return encoding;
 }
 
-function text(
-  name: string,
-  attachment: Readonly<Record<string, unknown>>,
-  member: string,
-): string | undefined {
+function text(name: string, attachment: Readonly<Record<string, unknown>>, member: string): string | undefined {
   const value = attachment[member];
   if (value === undefined || typeof value === 'string') return value;
   throw invalid(name, `has a ${member} that is not a string`);
 }
 
-function wholeNumber(
-  name: string,
-  attachment: Readonly<Record<string, unknown>>,
-  member: string,
-): number | undefined {
+function wholeNumber(name: string, attachment: Readonly<Record<string, unknown>>, member: string): number | undefined {
   const value = attachment[member];
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;

@@ -56,9 +56,7 @@ describe('a document from a client', () => {
   });
 
   it('may repeat what an answer carried, and what a replicator writes into its documents', () => {
-    expect(bodyOf('{"_revs_info":1,"_conflicts":[],"_deleted_conflicts":0,"_local_seq":5,"a":1}')).toBe(
-      '{"a":1}',
-    );
+    expect(bodyOf('{"_revs_info":1,"_conflicts":[],"_deleted_conflicts":0,"_local_seq":5,"a":1}')).toBe('{"a":1}');
     expect(bodyOf('{"_id":"x","_replication_state":"completed","a":1}')).toBe(
       '{"_replication_state":"completed","a":1}',
     );
@@ -119,9 +117,9 @@ describe('attachments from a client', () => {
     parse(`{"_attachments":{"n":${JSON.stringify(attachment)}}}`).attachments;
 
   it('are stubs, inline or following', () => {
-    expect(attachmentsOf({ stub: true, digest: 'md5-1', revpos: 2, content_type: 'x/y', length: 3 })).toEqual(
-      [{ kind: 'stub', name: 'n', digest: 'md5-1', revpos: 2 }],
-    );
+    expect(attachmentsOf({ stub: true, digest: 'md5-1', revpos: 2, content_type: 'x/y', length: 3 })).toEqual([
+      { kind: 'stub', name: 'n', digest: 'md5-1', revpos: 2 },
+    ]);
     expect(attachmentsOf({ content_type: 'x/y', data: 'YQ==' })).toEqual([
       { kind: 'inline', name: 'n', contentType: 'x/y', data: 'YQ==' },
     ]);
@@ -163,10 +161,7 @@ describe('attachments from a client', () => {
     ['{"n":{"data":"YQ"}}', '400 bad_request: Invalid attachment data for n'],
     ['{"n":{"data":"Y==="}}', '400 bad_request: Invalid attachment data for n'],
     ['{"n":{"data":"Y-_="}}', '400 bad_request: Invalid attachment data for n'],
-    [
-      '{"n":{"data":"","revpos":-1}}',
-      '400 doc_validation: Attachment "n" has a revpos that is not a whole number',
-    ],
+    ['{"n":{"data":"","revpos":-1}}', '400 doc_validation: Attachment "n" has a revpos that is not a whole number'],
     ['{"n":{"data":"","digest":1}}', '400 doc_validation: Attachment "n" has a digest that is not a string'],
     ['{"n":{"data":"","encoding":"br"}}', '400 doc_validation: Attachment "n" has an unknown encoding'],
     [
@@ -179,18 +174,12 @@ describe('attachments from a client', () => {
 });
 
 describe('a document id', () => {
-  it.each([
-    'a',
-    'A b/c?d#e',
-    '_design/x',
-    '_local/x',
-    'é'.repeat(32),
-    '\u{1f600}',
-    '..',
-    '__proto__'.slice(2),
-  ])('may be %s', (id) => {
-    expect(checkDocumentId(id, 64)).toBe(id);
-  });
+  it.each(['a', 'A b/c?d#e', '_design/x', '_local/x', 'é'.repeat(32), '\u{1f600}', '..', '__proto__'.slice(2)])(
+    'may be %s',
+    (id) => {
+      expect(checkDocumentId(id, 64)).toBe(id);
+    },
+  );
 
   it.each([
     [1, 'Document id must be a string'],
@@ -220,11 +209,7 @@ describe('a document to a client', () => {
     blob: 'ff',
   };
 
-  function render(
-    changes: Partial<RenderableDocument> = {},
-    body = '{"a":1}',
-    options?: RenderOptions,
-  ): string {
+  function render(changes: Partial<RenderableDocument> = {}, body = '{"a":1}', options?: RenderOptions): string {
     const bytes = new TextEncoder().encode(body);
     const document = { id: 'x', revision: '2-b', deleted: false, body: bytes, attachments: [], ...changes };
     return new TextDecoder('utf-8', { fatal: true }).decode(renderDocument(document, options));
@@ -276,10 +261,7 @@ describe('a document to a client', () => {
   });
 
   it('comes back as it went when a client sends it again', () => {
-    const text = render(
-      { id: 'x', path: { start: 2, ids: ['b', 'a'] }, attachments: [stub] },
-      '{"a":[1,{"b":"é"}]}',
-    );
+    const text = render({ id: 'x', path: { start: 2, ids: ['b', 'a'] }, attachments: [stub] }, '{"a":[1,{"b":"é"}]}');
     const parsed = parse(text);
     expect(parsed).toMatchObject({ id: 'x', revision: '2-b', path: { start: 2, ids: ['b', 'a'] } });
     expect(new TextDecoder().decode(parsed.body)).toBe('{"a":[1,{"b":"é"}]}');

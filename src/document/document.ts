@@ -168,8 +168,7 @@ export function checkDocumentId(id: unknown, bytesMax: number): string {
   // A lone surrogate has no UTF-8. All of them would become the same replacement character, and so different ids would
   // become one.
   if (!id.isWellFormed()) throw failure('illegal_docid', 'Document id must be well-formed Unicode');
-  if (id.length > bytesMax || utf8Length(id) > bytesMax)
-    throw failure('illegal_docid', 'Document id is too long');
+  if (id.length > bytesMax || utf8Length(id) > bytesMax) throw failure('illegal_docid', 'Document id is too long');
   return id;
 }
 
@@ -192,16 +191,12 @@ function revisionsMember(member: unknown): RevisionPath | undefined {
   if (!Array.isArray(ids)) throw failure('doc_validation', "_revisions.ids isn't a array.");
   if (start === 0 && ids.length === 0) return undefined;
   if (ids.length === 0 || start < ids.length) {
-    throw failure(
-      'doc_validation',
-      '_revisions.start must be the generation of the first of _revisions.ids.',
-    );
+    throw failure('doc_validation', '_revisions.start must be the generation of the first of _revisions.ids.');
   }
   for (let i = 0; i < ids.length; i++) {
     const digest: unknown = ids[i];
     if (typeof digest !== 'string') throw failure('doc_validation', "RevId isn't a string");
-    if (parseRevision(`${start - i}-${digest}`) === undefined)
-      throw failure('bad_request', 'Invalid rev format');
+    if (parseRevision(`${start - i}-${digest}`) === undefined) throw failure('bad_request', 'Invalid rev format');
   }
   return { start, ids };
 }
@@ -209,10 +204,7 @@ function revisionsMember(member: unknown): RevisionPath | undefined {
 function stampMember(member: unknown): Stamp {
   const stamp = stampFrom(member);
   if (stamp !== undefined) return stamp;
-  throw failure(
-    'doc_validation',
-    '_stamp must be {"ms": …, "counter": …, "node": …}, as a replica tells it.',
-  );
+  throw failure('doc_validation', '_stamp must be {"ms": …, "counter": …, "node": …}, as a replica tells it.');
 }
 
 /** The members of a revision that {@link renderDocument} shows. */
@@ -280,8 +272,7 @@ export function documentParts(document: RenderableDocument, options: RenderOptio
   if (document.deletedConflicts !== undefined) {
     head += `,"_deleted_conflicts":${JSON.stringify(document.deletedConflicts)}`;
   }
-  if (options.stamp === true && document.stamp !== undefined)
-    head += `,"_stamp":${JSON.stringify(document.stamp)}`;
+  if (options.stamp === true && document.stamp !== undefined) head += `,"_stamp":${JSON.stringify(document.stamp)}`;
   if (options.parents === true && document.parents !== undefined)
     head += `,"_parents":${JSON.stringify(document.parents)}`;
   if (document.localSequence !== undefined) head += `,"_local_seq":${document.localSequence}`;

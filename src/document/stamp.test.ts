@@ -77,13 +77,7 @@ describe('stamps', () => {
 
   it('are refused when they could not be kept', () => {
     expect(isStamp({ ms: stampMsMax, counter: stampCounterMax, node: 'n' })).toBe(true);
-    for (const wrong of [
-      { ms: -1 },
-      { ms: 0.5 },
-      { ms: stampMsMax + 1 },
-      { counter: 65_536 },
-      { node: 'ü' },
-    ]) {
+    for (const wrong of [{ ms: -1 }, { ms: 0.5 }, { ms: stampMsMax + 1 }, { counter: 65_536 }, { node: 'ü' }]) {
       expect(isStamp({ ms: 1, counter: 0, node: 'n', ...wrong })).toBe(false);
     }
   });

@@ -144,10 +144,7 @@ function decodedName(text: string): string {
 /** Whether a stamp from another system can be stored. */
 export function isStamp({ ms, counter, node }: Stamp): boolean {
   return (
-    isWhole(ms, stampMsMax) &&
-    isWhole(counter, stampCounterMax) &&
-    node.length <= stampNodeLengthMax &&
-    isAscii(node)
+    isWhole(ms, stampMsMax) && isWhole(counter, stampCounterMax) && node.length <= stampNodeLengthMax && isAscii(node)
   );
 }
 

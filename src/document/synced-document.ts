@@ -10,13 +10,7 @@
 import type { AttachmentStub } from './document.ts';
 import { commonAncestor } from './graph/ancestors.ts';
 import { generationOf, type Revision } from './graph/revision.ts';
-import {
-  countAbove,
-  emptyGraph,
-  graphOf,
-  type RevisionGraph,
-  type RevisionNode,
-} from './graph/revision-graph.ts';
+import { countAbove, emptyGraph, graphOf, type RevisionGraph, type RevisionNode } from './graph/revision-graph.ts';
 
 /** A revision with its content. */
 export interface Version {
@@ -94,9 +88,7 @@ export function syncedDocument(
   const before = generationOf(sides.at(-1) ?? graph.leaves[0]!.revision) - generations;
   const cut = before > horizon ? before : undefined;
   const above = countAbove(graph.nodes, cut ?? horizon);
-  const oldSides = graph.leaves.filter(
-    ({ deleted, revision }) => !deleted && generationOf(revision) <= horizon,
-  );
+  const oldSides = graph.leaves.filter(({ deleted, revision }) => !deleted && generationOf(revision) <= horizon);
   const nodes = graph.nodes.slice(0, above).concat(oldSides);
   return { id, history: writeHistory(nodes), sides: sides.length, versions, cut };
 }

@@ -3,8 +3,7 @@
 /** The sentence for a name that is not in a closed list; it suggests the most similar known name. */
 export function unknownNameText(what: string, name: string, known: readonly string[]): string {
   const near =
-    nearest(name, known) ??
-    known.find((candidate) => candidate.startsWith(name) || name.startsWith(candidate));
+    nearest(name, known) ?? known.find((candidate) => candidate.startsWith(name) || name.startsWith(candidate));
   const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
   return `There is no ${what} ${name}: ${hint}`;
 }

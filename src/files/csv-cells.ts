@@ -70,8 +70,7 @@ export function lostZeroFinder(decimal: Decimal): (cell: string) => string | und
     if (point < 0) return undefined;
     const fraction = cell.slice(point + 1).trim();
     placesMin = Math.min(placesMin, fraction.length);
-    if (/^\d+0$/.test(fraction) && fraction.length > (padded?.places ?? 0))
-      padded = { cell, places: fraction.length };
+    if (/^\d+0$/.test(fraction) && fraction.length > (padded?.places ?? 0)) padded = { cell, places: fraction.length };
     isFound = padded !== undefined && padded.places > placesMin;
     return isFound ? padded?.cell : undefined;
   };

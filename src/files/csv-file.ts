@@ -65,11 +65,7 @@ export async function readCsv(
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
   async function* values(): AsyncGenerator<FileValue | Remark> {
     if (above.length > 0)
-      yield note(
-        above[0]!.line,
-        `The header is in line ${header?.line}. The lines above it are left out.`,
-        'header',
-      );
+      yield note(above[0]!.line, `The header is in line ${header?.line}. The lines above it are left out.`, 'header');
     const valuesOf = recordReader(layout, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
@@ -159,9 +155,7 @@ function* membersOver(
 function pathsOf(names: readonly string[]): readonly (readonly string[])[] {
   const all = new Set(names);
   return names.map((name) => {
-    const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name)
-      ? name.split('.')
-      : [name.replaceAll('\\.', '.')];
+    const path = /^[^.\s\\]+(?:\.[^.\s\\]+){1,32}$/.test(name) ? name.split('.') : [name.replaceAll('\\.', '.')];
     return path.some((_, at) => at > 0 && all.has(path.slice(0, at).join('.'))) ? [name] : path;
   });
 }
@@ -175,25 +169,18 @@ async function dialectOf(head: string, options: ReadOptions): Promise<Dialect> {
     // A wrong delimiter takes each line of a quoted cell for a row, so a divided row counts once for each of its lines.
     for await (const read of csvRecords([head], { delimiter, isSpaced: false }))
       if (isRecord(read))
-        for (let lines = read.cells.length > 1 ? csvLineCount(read.cells) : 1; lines > 0; lines--)
-          records.push(read);
+        for (let lines = read.cells.length > 1 ? csvLineCount(read.cells) : 1; lines > 0; lines--) records.push(read);
     const divided = records.filter(({ cells }) => cells.length > 1);
     const width = usualWidth(divided);
     const even = divided.filter(({ cells }) => cells.length === width);
-    const isSpaced =
-      /\S/.test(delimiter) && even[0]?.cells.slice(1).every((cell) => cell.startsWith(' ')) === true;
+    const isSpaced = /\S/.test(delimiter) && even[0]?.cells.slice(1).every((cell) => cell.startsWith(' ')) === true;
     // A delimiter that only a few rows have is a part of their text.
     const rows = 2 * divided.length >= records.length || (even.length > 1 && width > 2) ? even.length : 0;
     tried.push({ delimiter, isSpaced, rows, width });
   }
-  const [best, next] = tried.sort(
-    (one, other) => other.rows - one.rows || (one.rows && other.width - one.width),
-  );
+  const [best, next] = tried.sort((one, other) => other.rows - one.rows || (one.rows && other.width - one.width));
   if (best!.rows > 0 && best!.rows === next?.rows && best!.width === next.width)
-    throw new FileFault(
-      `Both ${shown(best!.delimiter)} and ${shown(next.delimiter)} may part the cells.`,
-      'delimiter',
-    );
+    throw new FileFault(`Both ${shown(best!.delimiter)} and ${shown(next.delimiter)} may part the cells.`, 'delimiter');
   return best!;
 }
 
@@ -210,32 +197,21 @@ function headerOf(records: readonly CsvRecord[], { columns, header }: ReadOption
   const usual = usualWidth(2 * divided.length >= records.length ? divided : records);
   const full = Math.max(0, ...records.filter(({ cells }) => cells.length === usual).map(filled));
   // The first column often has no name, because it numbers the rows.
-  const lacksOne = (record: CsvRecord) =>
-    filled(record) === full - 1 && (full > 3 || !isFilled(record.cells[0]!));
+  const lacksOne = (record: CsvRecord) => filled(record) === full - 1 && (full > 3 || !isFilled(record.cells[0]!));
   const found = records.find(
     (record) => (record.cells.length >= full && 2 * filled(record) > full) || lacksOne(record),
   );
   if (found === undefined) throw new FileFault('No row names the columns.', 'columns');
-  const number = found.cells.find(
-    (cell) => /^-?[\d.,]*\d$/.test(cell.trim()) && !/^(?:19|20)\d\d$/.test(cell.trim()),
-  );
+  const number = found.cells.find((cell) => /^-?[\d.,]*\d$/.test(cell.trim()) && !/^(?:19|20)\d\d$/.test(cell.trim()));
   if (number !== undefined)
-    throw new FileFault(
-      `Line ${found.line} has the number ${shown(number)}, so it may be no header.`,
-      'header',
-    );
+    throw new FileFault(`Line ${found.line} has the number ${shown(number)}, so it may be no header.`, 'header');
   return found;
 }
 
-function namesOf(
-  header: CsvRecord | undefined,
-  body: readonly CsvRecord[],
-  options: ReadOptions,
-): readonly string[] {
+function namesOf(header: CsvRecord | undefined, body: readonly CsvRecord[], options: ReadOptions): readonly string[] {
   const given = options.columns ?? header?.cells.map((cell) => textIn(cell).trim()) ?? [];
   // Spreadsheets add delimiters for columns that were once used.
-  const isUsed = (name: string, at: number) =>
-    name !== '' || body.some(({ cells }) => isFilled(cells[at] ?? ''));
+  const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => isFilled(cells[at] ?? ''));
   const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);
   const seen = new Set<string>();
   const twice = names.find((name) => seen.size === seen.add(name).size);

@@ -65,8 +65,7 @@ async function* chosen(post: Post, options: ExportOptions): AsyncGenerator<JsonO
     if (!isWhole && id.startsWith('_design/')) continue;
     if (!attachments) yield bare;
     // `_find` does not give the contents of attachments.
-    else if (selector !== undefined && _attachments)
-      yield* storedDocuments(post, { attachments, keys: [id] });
+    else if (selector !== undefined && _attachments) yield* storedDocuments(post, { attachments, keys: [id] });
     else yield document;
   }
 }
@@ -112,7 +111,6 @@ async function tableForm(post: Post, options: ExportOptions): Promise<Form> {
 }
 
 function pathOf(field: string): readonly string[] {
-  if (/^$|^\.|(?<!\\)\.(?:\.|$)/.test(field))
-    throw new FileFault(`${shown(field)} is no name of a field.`, 'fields');
+  if (/^$|^\.|(?<!\\)\.(?:\.|$)/.test(field)) throw new FileFault(`${shown(field)} is no name of a field.`, 'fields');
   return parseFieldPath(field);
 }

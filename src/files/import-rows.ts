@@ -104,9 +104,7 @@ async function* batchesOf(rows: AsyncIterable<Row>, rowsMax: number): AsyncGener
 
 async function edit(post: Post, rows: readonly Sent[], overwrite: boolean): Promise<Outcome[]> {
   const refusals = await write(post, rows, true);
-  const taken = new Map(
-    rows.flatMap((row) => (refusals.get(row.id)?.error === 'conflict' ? [[row.id, row]] : [])),
-  );
+  const taken = new Map(rows.flatMap((row) => (refusals.get(row.id)?.error === 'conflict' ? [[row.id, row]] : [])));
   const outcomes = new Map<string, Outcome>();
   const replacing: Sent[] = [];
   const attachments = [...taken.values()].some(({ document }) => '_attachments' in document);

@@ -19,9 +19,7 @@ const encoder = new TextEncoder();
 /** It looks at several lines, so that JSON below a comment is not taken for a table. A title may begin with a bracket. */
 export function looksLikeJson(head: string): boolean {
   const firstLines = head.trimStart().split('\n', 4).join('\n');
-  return (
-    /^(?:\{|\[\s*(?:[{[\]"]|[\d.-]+\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines)
-  );
+  return /^(?:\{|\[\s*(?:[{[\]"]|[\d.-]+\s*,|$))/.test(firstLines) || /^[^"]*\n(?:\[?\{"|[[{]\n)/.test(firstLines);
 }
 
 /** @param head the beginning of `text` */
@@ -35,12 +33,10 @@ export function readJson(
   const start = head.trimStart();
   // Rows may have a member `docs` too, but then another row follows the first one.
   const member = /^\{[^\n]*\}\s*\n\s*\{/.test(start) ? undefined : wrapped.exec(start)?.[1];
-  if (member === 'rows')
-    return { format: 'all-docs', values: documentsOfRows(jsonItems(encoded(text), member)) };
+  if (member === 'rows') return { format: 'all-docs', values: documentsOfRows(jsonItems(encoded(text), member)) };
   const opensList = /^\[|^\{[^\n]*\[ *\n/.test(start);
   const hasLines = wholeLine.test(start) || !start.includes('\n');
-  if (member === undefined && !opensList && hasLines)
-    return { format: 'json-lines', values: lineValues(text) };
+  if (member === undefined && !opensList && hasLines) return { format: 'json-lines', values: lineValues(text) };
   return { format: 'json', values: jsonItems(encoded(text), member) };
 }
 
@@ -82,8 +78,7 @@ async function* documentsOfRows(rows: Values): Values {
   for await (const read of rows) {
     const row = read.kind === 'value' && isJsonObject(read.value) ? read.value : {};
     // Other programs call their lists `rows`, too.
-    if (read.kind !== 'value' || !('key' in row && ('value' in row || 'error' in row || 'doc' in row)))
-      yield read;
+    if (read.kind !== 'value' || !('key' in row && ('value' in row || 'error' in row || 'doc' in row))) yield read;
     else if (isJsonObject(row.doc)) yield { ...read, value: row.doc };
     else if ('error' in row || row.doc === null) yield badRow(read.line, 'The row has no document.');
     else yield badRow(read.line, 'The row has no document: ask _all_docs with include_docs=true.');

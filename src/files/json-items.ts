@@ -37,10 +37,7 @@ export function tooLong(line: number): FileFault {
 }
 
 /** @param list the member of the outermost object that has the items @throws FileFault */
-export async function* jsonItems(
-  source: AsyncIterable<Uint8Array>,
-  list?: string,
-): AsyncGenerator<FileValue | Remark> {
+export async function* jsonItems(source: AsyncIterable<Uint8Array>, list?: string): AsyncGenerator<FileValue | Remark> {
   const cutter = new Cutter(list);
   for await (const chunk of source) yield* cutter.take(chunk);
   yield* cutter.take(undefined);

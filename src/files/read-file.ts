@@ -55,8 +55,7 @@ function refuseOthers(head: string, { format }: ReadOptions): void {
   if (head.startsWith('{"tercet_backup":'))
     throw new FileFault('The file is a backup of Tercet, which "tercet restore" reads.');
   if (format !== undefined) return;
-  if (head.includes('\0'))
-    throw new FileFault('The file has zero bytes, so it is neither JSON nor CSV.', 'encoding');
+  if (head.includes('\0')) throw new FileFault('The file has zero bytes, so it is neither JSON nor CSV.', 'encoding');
   if (/^\s*<[?!a-z]/i.test(head))
     throw new FileFault('The file looks like XML or HTML, not like JSON or CSV.', 'format');
 }

@@ -64,11 +64,7 @@ export async function* documentRows(
   if (isEmpty) yield note(1, 'The file has no rows.');
   const list = rows === 1 && options.list === undefined ? listIn(first?.value) : undefined;
   if (first !== undefined && list !== undefined)
-    yield note(
-      first.line,
-      `The file is one document. Its field ${shown(list)} may be the list of documents.`,
-      'list',
-    );
+    yield note(first.line, `The file is one document. Its field ${shown(list)} may be the list of documents.`, 'list');
 }
 
 function listIn(value: unknown): string | undefined {
@@ -127,15 +123,11 @@ function documentOf(
   if (!isJsonObject(given)) return bad('The row is no JSON object.');
   const { _attachments, _id, ...members } = given;
   const attachments = withoutAttachments ? undefined : _attachments;
-  if (
-    isJsonObject(attachments) &&
-    Object.values(attachments).some((one) => valueAt(one, ['data']) === undefined)
-  )
+  if (isJsonObject(attachments) && Object.values(attachments).some((one) => valueAt(one, ['data']) === undefined))
     return bad('The file names attachments of this document, but lacks their content.', 'withoutAttachments');
   // A revision stands for one content under one id, so a changed document cannot keep it.
   const keepsHistory = '_revisions' in given && idField === undefined && attachments === _attachments;
-  if (given._deleted === true && !keepsHistory)
-    return bad('The row is a deletion, and an import deletes nothing.');
+  if (given._deleted === true && !keepsHistory) return bad('The row is a deletion, and an import deletes nothing.');
 
   const content = new Map(Object.entries(members));
   if (idField !== undefined && idField !== '_id' && _id !== undefined) content.set('_id', _id);
@@ -153,27 +145,17 @@ function documentOf(
   }
   if (attachments !== undefined) content.set('_attachments', attachments);
 
-  const named =
-    idField === undefined ? _id : (valueAt(given, [idField]) ?? valueAt(given, idField.split('.')));
+  const named = idField === undefined ? _id : (valueAt(given, [idField]) ?? valueAt(given, idField.split('.')));
   const hasId = named !== undefined && named !== null && named !== '';
   if (!hasId && idField !== undefined) return bad(`The row has no ${shown(idField)} for its id.`);
   const body = Object.fromEntries(content);
-  const id = !hasId
-    ? idOfContent(identity?.() ?? body)
-    : typeof named === 'string'
-      ? named
-      : writeJsonText(named);
-  if (id.startsWith('_') && !id.startsWith('_design/'))
-    return bad(`The id ${shown(id)} begins with an underscore.`);
+  const id = !hasId ? idOfContent(identity?.() ?? body) : typeof named === 'string' ? named : writeJsonText(named);
+  if (id.startsWith('_') && !id.startsWith('_design/')) return bad(`The id ${shown(id)} begins with an underscore.`);
   const document = { _id: id, ...body };
   const documentOver = (stored: JsonObject) => {
     // The revision protects members such as `$date`, where the stored document has them as its own.
     const own = withPlainValues(stored) === stored ? {} : { _rev: stored._rev };
-    const { row } = documentOf(
-      { kind: 'value', line, value: { ...over!(stored), ...own } },
-      options,
-      () => id,
-    );
+    const { row } = documentOf({ kind: 'value', line, value: { ...over!(stored), ...own } }, options, () => id);
     return row.kind === 'document' && row.id === id ? row.document : document;
   };
   return { row: { kind: 'document', line, id, document, over: over && documentOver }, hasId, renamed };

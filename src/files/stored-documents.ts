@@ -49,9 +49,6 @@ export function jsonOf<Answer>(answer: Response): Promise<Answer> {
 
 function brokenAnswer(error: unknown): never {
   // `fetch` throws a TypeError when the connection breaks.
-  if (!(error instanceof FileFault || error instanceof TypeError || error instanceof SyntaxError))
-    throw error;
-  throw new FileFault(
-    `The answer of the node cannot be read to its end (${error.message.replace(/\.$/, '')}).`,
-  );
+  if (!(error instanceof FileFault || error instanceof TypeError || error instanceof SyntaxError)) throw error;
+  throw new FileFault(`The answer of the node cannot be read to its end (${error.message.replace(/\.$/, '')}).`);
 }

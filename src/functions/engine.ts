@@ -37,7 +37,5 @@ export async function loadEngine(bytesMax: number): Promise<Engine> {
     wasmMemory.buffer.byteLength + added * pageBytes > bytesMax ? exitOutOfMemory() : grow(added);
   const { default: variant } = await import('@jitl/quickjs-wasmfile-release-sync');
   // The package's types describe its CommonJS form.
-  return newQuickJSWASMModuleFromVariant(
-    newVariant(variant as unknown as QuickJSSyncVariant, { wasmMemory }),
-  );
+  return newQuickJSWASMModuleFromVariant(newVariant(variant as unknown as QuickJSSyncVariant, { wasmMemory }));
 }

@@ -122,11 +122,7 @@ export class FunctionWork {
   }
 
   /** The first function that refuses the write decides, in the order of the design documents. */
-  #verdict(
-    designs: readonly Design[],
-    text: string,
-    giveSign: GiveSign | undefined,
-  ): ToldFailure | undefined {
+  #verdict(designs: readonly Design[], text: string, giveSign: GiveSign | undefined): ToldFailure | undefined {
     const endsAt = performance.now() + this.#limits.timeMsMax;
     for (const design of designs) {
       if (performance.now() > endsAt) {
@@ -134,17 +130,14 @@ export class FunctionWork {
         return { code: 'function_failed', reason, isExhausted: true };
       }
       giveSign?.(design.id);
-      const refusal =
-        design.bySelector === undefined ? this.#byFunction(design, text) : design.bySelector(text);
+      const refusal = design.bySelector === undefined ? this.#byFunction(design, text) : design.bySelector(text);
       if (refusal !== undefined) return refusal;
     }
     return undefined;
   }
 
   #byFunction(design: Design, text: string): ToldFailure | undefined {
-    const answer = this.#call(design, validationPath, (sandbox, number) =>
-      sandbox.call('validate', number, text),
-    );
+    const answer = this.#call(design, validationPath, (sandbox, number) => sandbox.call('validate', number, text));
     if (typeof answer !== 'string') return answer;
     return answer === '' ? undefined : refusalOf(design, answer);
   }
@@ -167,16 +160,11 @@ export class FunctionWork {
     return { kind: 'told', passed: told as readonly (0 | 1)[] };
   }
 
-  #call(
-    design: Design,
-    path: FunctionPath,
-    use: (sandbox: Sandbox, number: number) => string,
-  ): string | ToldFailure {
+  #call(design: Design, path: FunctionPath, use: (sandbox: Sandbox, number: number) => string): string | ToldFailure {
     design.sandbox ??= new Sandbox(this.#engine, { limits: this.#limits, library: design.content });
     const { sandbox } = design;
     const name = JSON.stringify(path);
-    const number =
-      design.functions.get(name) ?? faultOf(() => sandbox.compile(sourceAt(design.content, path)));
+    const number = design.functions.get(name) ?? faultOf(() => sandbox.compile(sourceAt(design.content, path)));
     design.functions.set(name, number);
     if (number instanceof FunctionFault)
       return { code: 'compilation_error', reason: `${notCompiled(path, number.message)} (${design.id})` };

@@ -93,7 +93,5 @@ function fieldsDefault(tool: ToolName, options: Options): Options {
   };
   const kinds = byTool[tool] ?? [];
   const isChosen = kinds.some(({ others, shown }) => [...shown, ...others].some((field) => field in options));
-  return isChosen
-    ? {}
-    : Object.fromEntries(kinds.flatMap(({ shown }) => shown.map((field) => [field, 'numeric'])));
+  return isChosen ? {} : Object.fromEntries(kinds.flatMap(({ shown }) => shown.map((field) => [field, 'numeric'])));
 }

@@ -42,9 +42,7 @@ describe('A validation', () => {
       'unknown_error: bar',
       'unknown_error: text',
       'forbidden: _design/v',
-      expect.stringMatching(
-        /^unknown_error: The validate_doc_update function of _design\/v failed: TypeError: /,
-      ),
+      expect.stringMatching(/^unknown_error: The validate_doc_update function of _design\/v failed: TypeError: /),
     ]);
   });
 
@@ -139,12 +137,7 @@ describe('A validation', () => {
 });
 
 describe('A filter', () => {
-  async function passing(
-    filters: object,
-    name: string,
-    documents: readonly DocumentRevision[],
-    request = {},
-  ) {
+  async function passing(filters: object, name: string, documents: readonly DocumentRevision[], request = {}) {
     const database = await (await openTestDatabases()).create('test');
     revisionOf((await database.edit([edit('_design/f', { filters })]))[0]);
     const filter = functions.filter(database, { kind: 'filter', design: 'f', name }, request);
@@ -193,10 +186,7 @@ describe('A design document', () => {
       },
       'user:ann',
     );
-    await functions.mustCompile(
-      { language: 'erlang', views: { v: { map: 'fun({Doc}) -> ok end.' } } },
-      'user:ann',
-    );
+    await functions.mustCompile({ language: 'erlang', views: { v: { map: 'fun({Doc}) -> ok end.' } } }, 'user:ann');
   });
 
   it.each([
@@ -209,8 +199,6 @@ describe('A design document', () => {
     const error = await functions.mustCompile(design, 'user:ann').catch((cause: unknown) => cause);
     expect(error).toBeInstanceOf(TercetError);
     expect(error).toMatchObject({ code: 'compilation_error' });
-    expect((error as TercetError).reason).toMatch(
-      new RegExp(`^Compilation of the ${name} failed: \\w+Error: `),
-    );
+    expect((error as TercetError).reason).toMatch(new RegExp(`^Compilation of the ${name} failed: \\w+Error: `));
   });
 });

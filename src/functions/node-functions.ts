@@ -23,14 +23,7 @@ import { isToBlame, ThreadEnded } from '../runtime/thread.ts';
 import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type { DesignFunctions, FilterWish } from '../services/functions.ts';
 import { functionName } from './function-names.ts';
-import type {
-  FunctionPath,
-  FunctionQuestion,
-  LearnedDesign,
-  Passed,
-  ToldFailure,
-  Verdicts,
-} from './questions.ts';
+import type { FunctionPath, FunctionQuestion, LearnedDesign, Passed, ToldFailure, Verdicts } from './questions.ts';
 import { type FunctionLimits, functionLimits } from './sandbox.ts';
 import { TaughtThread } from './taught-thread.ts';
 
@@ -165,9 +158,7 @@ export class NodeFunctions implements DesignFunctions {
   }
 
   async #passes(filter: Filter, documents: readonly DocumentRevision[]): Promise<readonly boolean[]> {
-    const texts = documents.map((document) =>
-      Buffer.from(renderDocument(document, shownToFunctions)).toString(),
-    );
+    const texts = documents.map((document) => Buffer.from(renderDocument(document, shownToFunctions)).toString());
     const told = await this.#filtered(filter, `[${texts.join()}]`);
     if (told.kind === 'told') return told.passed.map((one) => one === 1);
     // Several documents together may have taken too long although each alone does not.
@@ -263,11 +254,7 @@ function learned({ digest, id, text }: DesignText): LearnedDesign {
 }
 
 /** The error for a function that did not stop at its limit. */
-function stopped(
-  path: FunctionPath,
-  { cause, isTooSlow, lastSign }: ThreadEnded,
-  answerMsMax: number,
-): ToldFailure {
+function stopped(path: FunctionPath, { cause, isTooSlow, lastSign }: ThreadEnded, answerMsMax: number): ToldFailure {
   const why = isTooSlow
     ? `it takes longer than ${(answerMsMax - graceMs) / 1_000} seconds`
     : `its thread ended (${String(cause)})`;

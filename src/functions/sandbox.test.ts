@@ -95,8 +95,7 @@ describe('Functions of other kinds', () => {
       if (old && old.owner !== user.name) throw { forbidden: 'not yours' };
       doc.title.length;
     }`);
-    const judge = (...values: readonly unknown[]) =>
-      sandbox.call('validate', validate, JSON.stringify(values));
+    const judge = (...values: readonly unknown[]) => sandbox.call('validate', validate, JSON.stringify(values));
     expect(judge({ title: '' }, null, { name: 'kim' }, {})).toBe('');
     expect(judge({}, null, {}, {})).toBe('{"unauthorized":"sign in"}');
     expect(judge({}, { owner: 'lee' }, { name: 'kim' }, {})).toBe('{"forbidden":"not yours"}');
@@ -138,11 +137,7 @@ describe('A function that hurts', () => {
       '["undefined","undefined"]',
     ],
     ['calls itself for ever', 'function f() { return f(); }', 'stack overflow'],
-    [
-      'sees the node',
-      'function () { emit([typeof process, typeof fetch, typeof setTimeout], null); }',
-      'undefined',
-    ],
+    ['sees the node', 'function () { emit([typeof process, typeof fetch, typeof setTimeout], null); }', 'undefined'],
   ])('that %s has no rows', (_, source, told) => {
     expect(JSON.stringify(mapped(source, [{}]))).toContain(told);
   });
@@ -188,15 +183,9 @@ describe('On a machine in Seoul', () => {
   it.each([
     ['new Date("2018-06-14T20:00:00Z").getDate()', 14],
     ['[new Date(1970, 0, 1).getTime(), Date.parse("1970-01-01T00:00")]', [0, 0]],
-    [
-      '[new Date("2018-02-30"), Date.parse("2018-04-31T10:00Z"), new Date("2016-02-29").getDate()]',
-      [null, null, 29],
-    ],
+    ['[new Date("2018-02-30"), Date.parse("2018-04-31T10:00Z"), new Date("2016-02-29").getDate()]', [null, null, 29]],
     ['[new Date() instanceof Date, new Date().constructor === Date, typeof Date()]', [true, true, 'string']],
-    [
-      '/(\\d+)(x)?/.test("a12b") && [RegExp.$1, RegExp.$2, RegExp["$`"], RegExp.rightContext]',
-      ['12', '', 'a', 'b'],
-    ],
+    ['/(\\d+)(x)?/.test("a12b") && [RegExp.$1, RegExp.$2, RegExp["$`"], RegExp.rightContext]', ['12', '', 'a', 'b']],
     ['"a1b2".replace(/(\\d)/g, () => RegExp.$1 * 2)', 'a2b4'],
     ['"a1b2".replace(/(\\d)/g, "") + RegExp.$1', 'ab2'],
     ['["é", "f", "e"].sort((a, b) => a.localeCompare(b))', ['e', 'é', 'f']],
@@ -211,9 +200,7 @@ describe('On a machine in Seoul', () => {
     expect(new Date(0).getHours()).toBe(9);
     const rows = [[[value, null]]];
     expect(mapped(`function () { emit(${expression}); }`, [{}])).toEqual(rows);
-    expect(mapped('() => emit(require("a").value)', [{}], { a: `exports.value = ${expression}` })).toEqual(
-      rows,
-    );
+    expect(mapped('() => emit(require("a").value)', [{}], { a: `exports.value = ${expression}` })).toEqual(rows);
   });
 
   it('a wrong language is an error of the function', () => {

@@ -154,9 +154,7 @@ export class Sandbox {
 /** Returns the object with the calls of the harness. */
 function startHarness(context: QuickJSContext): QuickJSHandle {
   const start = context.unwrapResult(context.evalCode(harness, 'harness.js'));
-  const ask = context.newFunction('localize', (question) =>
-    context.newString(localize(context.getString(question))),
-  );
+  const ask = context.newFunction('localize', (question) => context.newString(localize(context.getString(question))));
   try {
     return context.unwrapResult(context.callFunction(start, context.undefined, ask));
   } finally {

@@ -26,8 +26,7 @@ export class TaughtThread {
   ): Promise<Timed<Answer>> {
     try {
       for (;;) {
-        if (!this.#isWarm || !designs.every(({ digest }) => this.#taught.has(digest)))
-          await this.#teach(designs);
+        if (!this.#isWarm || !designs.every(({ digest }) => this.#taught.has(digest))) await this.#teach(designs);
         const answer = await this.#thread.ask<Timed<Answer> | typeof unknownDesign>(question, timeMsMax);
         if (answer !== unknownDesign) return answer;
         this.#taught.clear();

@@ -126,12 +126,7 @@ export function createApp(services: Services): App {
   };
 }
 
-function handle(
-  shared: Shared,
-  request: IncomingMessage,
-  response: ServerResponse,
-  ways: ExchangeWays,
-): void {
+function handle(shared: Shared, request: IncomingMessage, response: ServerResponse, ways: ExchangeWays): void {
   let exchange: Exchange;
   try {
     exchange = new Exchange(shared, request, response, ways);
@@ -156,12 +151,7 @@ function hostMissing(): TercetError {
 }
 
 /** The target could not be parsed, so the answer is made for the path `/`, which always can. */
-function answerUnreadable(
-  shared: Shared,
-  request: IncomingMessage,
-  response: ServerResponse,
-  error: unknown,
-): void {
+function answerUnreadable(shared: Shared, request: IncomingMessage, response: ServerResponse, error: unknown): void {
   request.url = '/';
   answerError(new Exchange(shared, request, response, { expectsContinue: false }), error);
 }

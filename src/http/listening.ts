@@ -19,9 +19,7 @@ export async function listen(
         `${shown}:${port} is taken by another program: stop it, or choose another port with --listen ${shown}:PORT.`,
       );
     }
-    throw new OptionsError(
-      `Cannot listen on ${shown}:${port} (${message}): choose another address with --listen.`,
-    );
+    throw new OptionsError(`Cannot listen on ${shown}:${port} (${message}): choose another address with --listen.`);
   }
 }
 

@@ -47,15 +47,7 @@ import {
   showRevisionsLimit,
   showSecurity,
 } from './endpoints/settings.ts';
-import {
-  invite,
-  join,
-  leaveShared,
-  listShared,
-  setRight,
-  showPeople,
-  withdraw,
-} from './endpoints/sharing.ts';
+import { invite, join, leaveShared, listShared, setRight, showPeople, withdraw } from './endpoints/sharing.ts';
 import { signUp } from './endpoints/sign-up.ts';
 import { cancelSwitch } from './endpoints/switching.ts';
 import { sync } from './endpoints/sync.ts';
@@ -65,13 +57,7 @@ import type { Exchange } from './exchange/exchange.ts';
 import { explain } from './mango/explain.ts';
 import { find } from './mango/find.ts';
 import { deleteIndex, listIndexes, postIndex } from './mango/index-endpoints.ts';
-import type {
-  DatabaseEndpoint,
-  DocumentEndpoint,
-  Methods,
-  Routes,
-  ServerEndpoint,
-} from './request/router.ts';
+import type { DatabaseEndpoint, DocumentEndpoint, Methods, Routes, ServerEndpoint } from './request/router.ts';
 
 function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
   level: Endpoint['level'],
@@ -85,10 +71,7 @@ const database = methodsOf<DatabaseEndpoint>;
 const document = methodsOf<DocumentEndpoint>;
 
 /** A setting needs a higher level to change it than to read it. */
-function setting(
-  show: DatabaseEndpoint['handle'],
-  change: DatabaseEndpoint['handle'],
-): Methods<DatabaseEndpoint> {
+function setting(show: DatabaseEndpoint['handle'], change: DatabaseEndpoint['handle']): Methods<DatabaseEndpoint> {
   return new Map([...database('list', { GET: show }), ...database('database_admin', { PUT: change })]);
 }
 
@@ -120,8 +103,7 @@ function lists(listed: Listed): Methods<DatabaseEndpoint> {
 
 function isQueries(exchange: Exchange): boolean {
   const rest = exchange.segments.slice(2).join('/');
-  if (rest === 'queries' && exchange.method !== 'POST')
-    throw failure('method_not_allowed', 'Only POST allowed');
+  if (rest === 'queries' && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
   if (rest !== '' && rest !== 'queries') return missing();
   return rest === 'queries';
 }
@@ -161,10 +143,7 @@ export const routes: Routes = {
   ]),
   // Server admins, and for a shared database its maker and its managers. The handlers check that.
   databaseName: server('anyone', { PUT: createDatabase, DELETE: deleteDatabase }),
-  database: new Map([
-    ...database('list', { GET: describeDatabase }),
-    ...database('document', { POST: postDocument }),
-  ]),
+  database: new Map([...database('list', { GET: describeDatabase }), ...database('document', { POST: postDocument })]),
   inDatabase: new Map([
     ['_all_docs', lists('all')],
     ['_design_docs', lists('design')],
@@ -178,18 +157,12 @@ export const routes: Routes = {
     ['_revs_diff', database('list', { POST: revisionsDifference })],
     ['_missing_revs', database('list', { POST: missingRevisions })],
     ['_security', setting(showSecurity, setSecurity)],
-    [
-      '_people',
-      new Map([...database('list', { GET: showPeople }), ...database('signed_in', { PUT: setRight })]),
-    ],
+    ['_people', new Map([...database('list', { GET: showPeople }), ...database('signed_in', { PUT: setRight })])],
     ['_invitations', database('signed_in', { PUT: invite, DELETE: withdraw })],
     ['_join', database('signed_in', { POST: join })],
     [
       '_replication',
-      new Map([
-        ...setting(showReplication, setReplication),
-        ...database('server_admin', { DELETE: cancelSwitch }),
-      ]),
+      new Map([...setting(showReplication, setReplication), ...database('server_admin', { DELETE: cancelSwitch })]),
     ],
     ['_revs_limit', setting(showRevisionsLimit, setRevisionsLimit)],
     ['_purged_infos_limit', setting(showPurgedInfosLimit, setPurgedInfosLimit)],

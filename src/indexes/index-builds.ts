@@ -6,12 +6,7 @@
  */
 
 import type { Database } from '../database/database.ts';
-import {
-  hasReached,
-  type IndexChange,
-  type IndexedPlace,
-  type IndexFeed,
-} from '../database/feed/index-feed.ts';
+import { hasReached, type IndexChange, type IndexedPlace, type IndexFeed } from '../database/feed/index-feed.ts';
 import { documentParts } from '../document/document.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
@@ -156,11 +151,7 @@ export class IndexBuilds {
   }
 
   /** Indexes a batch. A function that does not stop at its limit ends the thread; its document is left out from then on. */
-  async #take(
-    database: Database,
-    name: string,
-    batch: Omit<IndexRequest<'take'>, 'blamed'>,
-  ): Promise<IndexState> {
+  async #take(database: Database, name: string, batch: Omit<IndexRequest<'take'>, 'blamed'>): Promise<IndexState> {
     const blamed = this.#blamed.get(name);
     try {
       let question: IndexQuestion = { ...batch, blamed };
@@ -230,13 +221,9 @@ async function* batchesOf({ changes, end }: IndexFeed, definition: IndexDefiniti
 }
 
 /** Design documents control a database and are not part of its content, so only a view that asks for them gets them. */
-function changedDocument(
-  { document, id, through }: IndexChange,
-  definition: IndexDefinition,
-): ChangedDocument {
+function changedDocument({ document, id, through }: IndexChange, definition: IndexDefinition): ChangedDocument {
   const { includesDesigns = false, showsPlace = false } = definition.kind === 'map' ? definition : {};
-  if (document === undefined || (id.startsWith('_design/') && !includesDesigns))
-    return { id, text: undefined };
+  if (document === undefined || (id.startsWith('_design/') && !includesDesigns)) return { id, text: undefined };
   const { head, rest } = documentParts(document);
   const text = head + Buffer.from(rest.buffer, rest.byteOffset, rest.byteLength).toString();
   return { id, text: showsPlace ? `${text.slice(0, -1)},"_local_seq":${through.place}}` : text };

@@ -86,9 +86,7 @@ describe('An index', () => {
     expect((await indexes.open(database, byYear, 'true')).rowCount).toBe(3);
     await database.edit([edit('a', {}, a, true)]);
     await database.purge(new Map([['b', [b]]]));
-    expect(await rowsOf(await indexes.open(database, byYear, 'true'))).toEqual([
-      { id: 'c', key: 3, value: 1 },
-    ]);
+    expect(await rowsOf(await indexes.open(database, byYear, 'true'))).toEqual([{ id: 'c', key: 3, value: 1 }]);
   }, 60_000);
 
   it('reduces its rows', async () => {
@@ -104,9 +102,9 @@ describe('An index', () => {
       { key: 1, value: 2 },
       { key: 2, value: 1 },
     ]);
-    expect(
-      await reduced('function (keys, values, again) { return again ? sum(values) : values.length; }', 0),
-    ).toEqual([{ key: 1, value: 3 }]);
+    expect(await reduced('function (keys, values, again) { return again ? sum(values) : values.length; }', 0)).toEqual([
+      { key: 1, value: 3 },
+    ]);
     await expect(reduced('_none', 0)).rejects.toThrow('There is no reduce function _none.');
   }, 60_000);
 });
@@ -208,8 +206,7 @@ describe('An index that no design document names', () => {
     ];
     for (const database of [gone, kept]) await ask({ kind: 'open', database, definition: byYear });
     await ask({ kind: 'keepDatabases', numbers: [kept.number] });
-    const describe = (database: IndexedDatabase) =>
-      ask({ kind: 'describe', database, definitions: [byYear] });
+    const describe = (database: IndexedDatabase) => ask({ kind: 'describe', database, definitions: [byYear] });
     expect(await describe(gone)).toEqual([undefined]);
     expect(await describe(kept)).toEqual([expect.objectContaining({ place: 0 })]);
   });
@@ -260,10 +257,7 @@ describe('A map function that takes too long for many documents', () => {
     await expect(open()).rejects.toMatchObject(stopped);
     await expect(open()).rejects.toMatchObject(stopped);
 
-    await database.edit([
-      edit('bad-1', {}, revisions.get('bad-1')),
-      edit('bad-2', {}, revisions.get('bad-2'), true),
-    ]);
+    await database.edit([edit('bad-1', {}, revisions.get('bad-1')), edit('bad-2', {}, revisions.get('bad-2'), true)]);
     await expect(open()).rejects.toMatchObject({ reason: expect.stringContaining('"bad-11"') });
     await database.purge(new Map([['bad-3', [revisions.get('bad-3')!]]]));
     const rows = await rowsOf(await open());
@@ -277,8 +271,7 @@ describe('A map function that takes too long for many documents', () => {
 describe('A map function that fills the memory of the thread', () => {
   it('costs the rows of that document, and none of another view', async () => {
     const { database, indexes } = await begin({ limits: { ...functionLimits, engineBytesMax: 50_000_000 } });
-    for (const [id, megabytes] of Object.entries({ a: 1, b: 60, c: 25 }))
-      await write(database, id, { megabytes });
+    for (const [id, megabytes] of Object.entries({ a: 1, b: 60, c: 25 })) await write(database, id, { megabytes });
     const idsWith = async (start: string) => {
       const source = `function (doc) { ${start}; while (all.length < size) all.push('x'.repeat(1000).repeat(1000)); emit(1); }`;
       const rows = await rowsOf(await indexes.open(database, { kind: 'map', source, library: {} }, 'true'));
@@ -315,9 +308,7 @@ describe('A function that cannot be stopped', () => {
     );
     const of2000 = { key: [2000], isPrefix: true };
     const read = async (query: Partial<RowQuery>) =>
-      (await rowsOf(index, { ...all, start: of2000, end: of2000, ...query })).map(
-        (row) => (row as { id: string }).id,
-      );
+      (await rowsOf(index, { ...all, start: of2000, end: of2000, ...query })).map((row) => (row as { id: string }).id);
     expect(await read({})).toEqual(['b', 'c', 'd']);
     expect(await read({ descending: true })).toEqual(['d', 'c', 'b']);
     const after = { key: [2000, 'y'], id: 'c' };
@@ -334,10 +325,7 @@ describe('An index that was stored in the first edition', () => {
     [{ kind: 'fields', fields: ['a'], filter: undefined }, true],
     [{ kind: 'fields', fields: ['a'], filter: { city: 'Zürich' } }, false],
     [{ kind: 'map', source: '(doc) => emit(new Date(doc.at).getDay())', library: {} }, false],
-    [
-      { kind: 'map', source: 'require("a")', library: { a: 'module.exports = () => emit(RegExp.$1)' } },
-      false,
-    ],
+    [{ kind: 'map', source: 'require("a")', library: { a: 'module.exports = () => emit(RegExp.$1)' } }, false],
   ])(
     'of %j is still used: %s',
     async (definition, isUsed) => {
@@ -384,8 +372,7 @@ describe('Databases share the thread of indexes', () => {
       ).finally(() => {
         isDone = true;
       });
-      while (!asked.mock.calls.some(([question]) => (question as IndexQuestion).kind === 'take'))
-        await setImmediate();
+      while (!asked.mock.calls.some(([question]) => (question as IndexQuestion).kind === 'take')) await setImmediate();
       expect(await rowsOf(await indexes.open(other, byYear, 'true'))).toHaveLength(1);
       expect(isDone).toBe(false);
       for (const { rowCount } of await slowOnes) expect(rowCount).toBe(documents);
@@ -408,8 +395,7 @@ describe('Databases share the thread of indexes', () => {
     for (const id of ['a', 'b', 'c']) await write(database, id, { value });
     const index = await indexes.open(database, { ...byYear, source: '(doc) => emit(1, doc.value)' }, 'true');
     const groups: unknown[] = [];
-    for await (const page of index.groups(all, { source: '_sum', library: {} }, undefined))
-      groups.push(...page);
+    for await (const page of index.groups(all, { source: '_sum', library: {} }, undefined)) groups.push(...page);
     expect(groups).toEqual([{ key: 1, valueJson: JSON.stringify(value.map(() => 3)) }]);
   });
 });

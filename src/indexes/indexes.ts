@@ -56,9 +56,7 @@ export class NodeIndexes implements Indexes {
   readonly #options: NodeIndexesOptions;
   readonly #thread: IndexThreadClient;
   readonly #builds: IndexBuilds;
-  readonly #designs = new DesignUpdates((database, definition) =>
-    this.#openOne(database, definition, 'true'),
-  );
+  readonly #designs = new DesignUpdates((database, definition) => this.#openOne(database, definition, 'true'));
   /** The bytes of a database's indexes, so that its writes do not wait for the thread. */
   readonly #bytes = new WeakMap<Database, number | 'changed'>();
   /** By the name of a database that is being switched: the number of its copy. */
@@ -100,10 +98,7 @@ export class NodeIndexes implements Indexes {
       }
       for (const name of this.#copies.keys())
         if (databases.replication(name).switching === undefined) this.#copies.delete(name);
-      const numbers = [
-        ...databases.names().map((name) => databases.numberOf(name)),
-        ...this.#copies.values(),
-      ];
+      const numbers = [...databases.names().map((name) => databases.numberOf(name)), ...this.#copies.values()];
       await this.#thread.ask(undefined, { kind: 'keepDatabases', numbers });
     } catch (error) {
       for (const name of due) this.#cleanups.add(name);

@@ -9,13 +9,7 @@ import type { FunctionLimits } from '../functions/sandbox.ts';
 import { isToBlame, Thread, ThreadEnded } from '../runtime/thread.ts';
 import { ThreadQueue } from '../runtime/thread-queue.ts';
 import type { IndexReduce } from '../services/indexes.ts';
-import {
-  type IndexedDatabase,
-  type IndexQuestion,
-  isUserReduce,
-  type Page,
-  type ToldError,
-} from './questions.ts';
+import { type IndexedDatabase, type IndexQuestion, isUserReduce, type Page, type ToldError } from './questions.ts';
 
 /**
  * A function stops itself at its limit. If it does not, the thread is ended after this extra time, which also allows for a slow
@@ -84,8 +78,7 @@ export class IndexThreadClient {
       try {
         return await ask();
       } catch (error) {
-        if (!(error instanceof ThreadEnded) || this.#isClosed || attempt === attemptsMax)
-          throw toldFailure(error);
+        if (!(error instanceof ThreadEnded) || this.#isClosed || attempt === attemptsMax) throw toldFailure(error);
       }
     }
   }

@@ -49,10 +49,7 @@ export async function purgeEverywhere(purging: Purging): Promise<PurgeOutcome> {
   return union(purged);
 }
 
-async function purgeOn(
-  node: string,
-  { identity, request, transport }: Purging,
-): Promise<PurgeOutcome | undefined> {
+async function purgeOn(node: string, { identity, request, transport }: Purging): Promise<PurgeOutcome | undefined> {
   const question = { op: 'purge', identity, request: [...request] } as const;
   const answer = await tryRequestPeer(transport, node, replicaQuestionMessage, question);
   return answer?.kind === 'purged' ? new Map(answer.purged) : undefined;

@@ -28,13 +28,7 @@ import { settingsOfRequest } from './core/presets.ts';
 import { hindranceOf } from './core/replacing.ts';
 import type { HintStore } from './hints/hint-store.ts';
 import { type ReplicaSet, ReplicaSets, type ReplicaSetsOptions } from './owners/replica-sets.ts';
-import {
-  phiShownMax,
-  replicaStandings,
-  replicaStatuses,
-  shownFill,
-  shownTask,
-} from './owners/replica-status.ts';
+import { phiShownMax, replicaStandings, replicaStatuses, shownFill, shownTask } from './owners/replica-status.ts';
 import { purgeEverywhere } from './purging.ts';
 import { quorumRead } from './quorums/quorum-reads.ts';
 import { QuorumWrites, type QuorumWritesContext } from './quorums/quorum-writes.ts';
@@ -119,8 +113,7 @@ export class Replicas implements LeaderlessServices, Strategy {
     const set = this.#setOf(database);
     const settings = settingsOfRequest(set.settings, wish);
     const { n, r } = settings;
-    if (isReadHere(set, settings))
-      return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
+    if (isReadHere(set, settings)) return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
     const { from, isAgreed, reader } = await quorumRead(this.#begun(this.#readPorts), { set, settings, id });
     return { reader, from, isAgreed, n, r };
   }

@@ -34,32 +34,29 @@ function spoilDocument({ databases, directory }: ClusterNode, id: string): void 
   directory.store.spoil(keys.ofText(keyKinds.head, id));
 }
 
-test.concurrent.each(['a follower', 'the leader'])(
-  'a document that %s lost is there again',
-  async (whose) => {
-    const { leader, nodes } = await startThree();
-    await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
-    const first = await write(leader.databases.get('ledger'), 'a', { n: 1 });
-    await write(leader.databases.get('ledger'), 'b', { n: 1 });
-    await until(() => {
-      for (const { databases } of nodes) expect(bodyValue(databases.get('ledger'), 'b')).toEqual({ n: 1 });
-    });
-    const broken = whose === 'the leader' ? leader : nodes.find((node) => node !== leader)!;
-    spoilDocument(broken, 'a');
-    expect(() => bodyValue(broken.databases.get('ledger'), 'a')).toThrow(/not what was written/);
-    await until(() => expect(bodyValue(broken.databases.get('ledger'), 'a')).toEqual({ n: 1 }));
-    // A write of the damaged document arrives too, even if it was made before the repair.
-    spoilDocument(broken, 'a');
-    const present = await leaderAmong(nodes);
-    if (present !== broken) await write(present.databases.get('ledger'), 'a', { n: 2 }, first);
-    await until(async () => {
-      const shown = nodes.map(({ databases }) => bodyValue(databases.get('ledger'), 'a'));
-      expect(shown).toEqual(nodes.map(() => ({ n: present === broken ? 1 : 2 })));
-      const sequences = nodes.map(({ databases }) => databases.get('ledger').currentSequence());
-      expect(new Set(sequences).size).toBe(1);
-    });
-  },
-);
+test.concurrent.each(['a follower', 'the leader'])('a document that %s lost is there again', async (whose) => {
+  const { leader, nodes } = await startThree();
+  await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
+  const first = await write(leader.databases.get('ledger'), 'a', { n: 1 });
+  await write(leader.databases.get('ledger'), 'b', { n: 1 });
+  await until(() => {
+    for (const { databases } of nodes) expect(bodyValue(databases.get('ledger'), 'b')).toEqual({ n: 1 });
+  });
+  const broken = whose === 'the leader' ? leader : nodes.find((node) => node !== leader)!;
+  spoilDocument(broken, 'a');
+  expect(() => bodyValue(broken.databases.get('ledger'), 'a')).toThrow(/not what was written/);
+  await until(() => expect(bodyValue(broken.databases.get('ledger'), 'a')).toEqual({ n: 1 }));
+  // A write of the damaged document arrives too, even if it was made before the repair.
+  spoilDocument(broken, 'a');
+  const present = await leaderAmong(nodes);
+  if (present !== broken) await write(present.databases.get('ledger'), 'a', { n: 2 }, first);
+  await until(async () => {
+    const shown = nodes.map(({ databases }) => bodyValue(databases.get('ledger'), 'a'));
+    expect(shown).toEqual(nodes.map(() => ({ n: present === broken ? 1 : 2 })));
+    const sequences = nodes.map(({ databases }) => databases.get('ledger').currentSequence());
+    expect(new Set(sequences).size).toBe(1);
+  });
+});
 
 test.concurrent.each(records)(
   'a database of which a node lost the %s is an error for itself until it is there again',

@@ -54,8 +54,7 @@ export class DamageRepair extends BackgroundTask {
     const { beginLacking, group, log, target } = this.#context;
     const found = this.#damaged();
     const names = found.map(([, name]) => name).join(', ');
-    if (names !== this.#told && names !== '')
-      log.warn({ databases: names }, 'databases are damaged or lacking here');
+    if (names !== this.#told && names !== '') log.warn({ databases: names }, 'databases are damaged or lacking here');
     this.#told = names;
     if (found.length === 0) return;
     if (group().status().role === 'leader' && (await beginLacking?.()) === true) return;

@@ -18,18 +18,14 @@ export async function handOver(group: Group, to: string | undefined): Promise<ob
   return { ok: true, outcome };
 }
 
-function whyNotTo(
-  { leader, members }: Pick<GroupStatus, 'leader' | 'members'>,
-  to: string,
-): TercetError | undefined {
+function whyNotTo({ leader, members }: Pick<GroupStatus, 'leader' | 'members'>, to: string): TercetError | undefined {
   const member = members.find(({ id, name }) => name === to || id === to);
   if (member === undefined) {
     const names = members.map(({ name }) => name).toSorted();
     return failure('not_found', `${JSON.stringify(to)} is no member; there are ${names.join(', ')}.`);
   }
   const { kind, name } = member;
-  if (kind !== 'voter')
-    return failure('precondition_failed', `${name} is a ${kind}, which cannot lead: name a voter.`);
+  if (kind !== 'voter') return failure('precondition_failed', `${name} is a ${kind}, which cannot lead: name a voter.`);
   return name === leader ? failure('conflict', `${name} leads already.`) : undefined;
 }
 

@@ -59,10 +59,7 @@ export interface LogContext
 
 /** The things in which one log differs from another. */
 export interface LogContent
-  extends Omit<
-      GroupOptions,
-      Exclude<OfNode, 'settings'> | 'number' | 'transport' | 'onStateNeeded' | 'onDefect'
-    >,
+  extends Omit<GroupOptions, Exclude<OfNode, 'settings'> | 'number' | 'transport' | 'onStateNeeded' | 'onDefect'>,
     Pick<StateTargetContext, 'alone' | 'arrange'>,
     Pick<DamageRepairContext, 'beginLacking'> {
   readonly stateMachine: GroupOptions['stateMachine'] & GroupContent;
@@ -124,8 +121,7 @@ export class ReplicatedLog {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
     const { edits, number, state } = logs[this.#name];
-    const onDefect = (error: unknown) =>
-      log.error({ err: error }, `a defect in the log of the ${this.#name}`);
+    const onDefect = (error: unknown) => log.error({ err: error }, `a defect in the log of the ${this.#name}`);
     const held = { ...context, ...content, onDefect, catalog: content.stateMachine, group: () => this.group };
     const source = new StateSource({ ...held, settings: stateSourceDefaults });
     const target = new StateTarget({ ...held, message: state });

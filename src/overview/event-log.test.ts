@@ -10,10 +10,7 @@ function logOf(links: readonly boolean[]): EventLog {
 }
 
 test('only a change is an event', () => {
-  expect(logOf([false, true, true, false, false]).after(undefined)).toMatchObject([
-    { up: true },
-    { up: false },
-  ]);
+  expect(logOf([false, true, true, false, false]).after(undefined)).toMatchObject([{ up: true }, { up: false }]);
 });
 
 test('keeps the last thousand events', () => {

@@ -117,20 +117,13 @@ function copiesOf({ databases, leaderless, owners }: Services): Pick<Health, 'lo
   return { local, placements: [...placements.values()] };
 }
 
-function incompleteIn(
-  { databases }: Services,
-  restoreNotes: ReadonlySet<string>,
-): Pick<Health, 'lost' | 'restoring'> {
+function incompleteIn({ databases }: Services, restoreNotes: ReadonlySet<string>): Pick<Health, 'lost' | 'restoring'> {
   const open = databases
     .names()
     .map((name) => databases.get(name))
     .filter(({ isLacking, isRetired }) => !isLacking && !isRetired);
-  const namesWhere = (isSo: (database: (typeof open)[number]) => boolean) =>
-    open.filter(isSo).map(({ name }) => name);
-  const restoring = new Set([
-    ...restoreNotes,
-    ...namesWhere((database) => isClosedByRestore(database.security())),
-  ]);
+  const namesWhere = (isSo: (database: (typeof open)[number]) => boolean) => open.filter(isSo).map(({ name }) => name);
+  const restoring = new Set([...restoreNotes, ...namesWhere((database) => isClosedByRestore(database.security()))]);
   return {
     lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),
     restoring: [...restoring].reduce(withDatabase, noDatabases),

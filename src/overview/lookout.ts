@@ -7,8 +7,7 @@ import type { StoreHealth } from '../store/store.ts';
 import type { Fact } from './core/events.ts';
 import type { EventLog } from './event-log.ts';
 
-interface LookoutContext
-  extends Pick<Services, 'cluster' | 'databases' | 'node' | 'region' | 'replications'> {
+interface LookoutContext extends Pick<Services, 'cluster' | 'databases' | 'node' | 'region' | 'replications'> {
   readonly events: EventLog;
   readonly transport: Pick<PeerTransport, 'linkState'>;
 }

@@ -9,8 +9,7 @@ const settled = () => new Promise((resolve) => setImmediate(resolve));
 /** An overview at a node whose only peer needs half a second for each answer. Gives that peer. */
 function farCluster() {
   const clock = new TestClock();
-  const request = () =>
-    new Promise((resolve) => clock.after(500, () => resolve(Buffer.from(JSON.stringify(report)))));
+  const request = () => new Promise((resolve) => clock.after(500, () => resolve(Buffer.from(JSON.stringify(report)))));
   const context = { clock, node: { name: 'near' }, inbox: { answer() {} }, transport: { request } };
   const reports = new Reports({ ...context, own: async () => report } as never);
   async function ask(limit: number) {

@@ -15,8 +15,7 @@ export function sparing<Figure>(
   return () => {
     if (kept !== undefined && clock.monotonic() < kept.until) return kept.figure;
     const [figure, { length }] = [compute(), databases.names()];
-    kept =
-      length < databasesMin ? undefined : { figure, until: clock.monotonic() + length * keptMsPerDatabase };
+    kept = length < databasesMin ? undefined : { figure, until: clock.monotonic() + length * keptMsPerDatabase };
     return figure;
   };
 }

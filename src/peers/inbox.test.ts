@@ -21,14 +21,11 @@ it('gives a request to the handler of its kind, and refuses one of a later relea
 });
 
 it('refuses an unknown kind in the words that nodes of 0.3.0 look for', () => {
-  expect(() => inboxWithout().onRequest('n2', 239, new Uint8Array())).toThrow(
-    'does not know requests of kind',
-  );
+  expect(() => inboxWithout().onRequest('n2', 239, new Uint8Array())).toThrow('does not know requests of kind');
 });
 
 it('does not start while a kind has no handler', () => {
-  for (const [name, message] of Object.entries(messages))
-    expect(() => inboxWithout(message).start()).toThrow(name);
+  for (const [name, message] of Object.entries(messages)) expect(() => inboxWithout(message).start()).toThrow(name);
 });
 
 it('refuses a second handler', () => {

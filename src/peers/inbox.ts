@@ -36,11 +36,7 @@ export class Inbox {
     this.#handlers.request.set(kind, (from, bytes, isOldest) =>
       'form' in message
         ? handler(from, bytes, isOldest)
-        : serveRequest(
-            message,
-            { bytes, from },
-            (request) => handler(from, request, isOldest) ?? this.#refuse(kind),
-          ),
+        : serveRequest(message, { bytes, from }, (request) => handler(from, request, isOldest) ?? this.#refuse(kind)),
     );
   }
 

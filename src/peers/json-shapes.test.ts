@@ -53,16 +53,11 @@ const anyLeaf = fc.oneof(
 );
 
 it('gives back every value that fits, with its unknown fields, and names the path of a wrong part', () => {
-  const law = fc.property(
-    anyLeaf,
-    fc.array(fc.constantFrom(...nestings), { maxLength: 5 }),
-    (first, steps) => {
-      const { faults, shape, value } = steps.reduce((inner, nest) => nest(inner), first);
-      expect(shape.decode(shape.encode(value))).toEqual(value);
-      for (const [path, wrong] of faults)
-        expect(() => shape.decode(shape.encode(wrong))).toThrow(`body${path} is not `);
-    },
-  );
+  const law = fc.property(anyLeaf, fc.array(fc.constantFrom(...nestings), { maxLength: 5 }), (first, steps) => {
+    const { faults, shape, value } = steps.reduce((inner, nest) => nest(inner), first);
+    expect(shape.decode(shape.encode(value))).toEqual(value);
+    for (const [path, wrong] of faults) expect(() => shape.decode(shape.encode(wrong))).toThrow(`body${path} is not `);
+  });
   fc.assert(law);
 });
 

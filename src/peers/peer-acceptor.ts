@@ -11,14 +11,7 @@ import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
 import type { Log } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import {
-  answerKind,
-  callerKindMax,
-  type Frame,
-  failedKind,
-  GarbageError,
-  refusedKind,
-} from './peer-frames.ts';
+import { answerKind, callerKindMax, type Frame, failedKind, GarbageError, refusedKind } from './peer-frames.ts';
 import {
   acceptanceHead,
   answerToProve,
@@ -151,11 +144,7 @@ export class PeerAcceptor {
   }
 
   /** The invitation does not show the peer's release. This node's own dial does: see peer-versions.ts. */
-  #welcomeUnlessTooOld(
-    judgement: Extract<Judgement, { kind: 'accepted' }>,
-    socket: Socket,
-    head: Uint8Array,
-  ): void {
+  #welcomeUnlessTooOld(judgement: Extract<Judgement, { kind: 'accepted' }>, socket: Socket, head: Uint8Array): void {
     const { afterDial, onHeard, self } = this.#options;
     const { at, peer } = judgement;
     socket.on('error', () => socket.destroy());
@@ -234,8 +223,7 @@ export class PeerAcceptor {
     const { limits, onRequest } = this.#options;
     const { isOldest, peer, stream } = accepted;
     const held = accepted.requestBytes + stream.queuedBytes;
-    const isFull =
-      accepted.requests >= limits.requestsMax || (held > 0 && held + body.length > limits.servingBytesMax);
+    const isFull = accepted.requests >= limits.requestsMax || (held > 0 && held + body.length > limits.servingBytesMax);
     if (isFull) {
       this.#answerRefused(stream, id, 'it has too much to do for this peer already');
       return;

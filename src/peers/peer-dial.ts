@@ -56,11 +56,7 @@ export function dialPeer(options: DialOptions, settled: (outcome: DialOutcome) =
   return () => cancel();
 }
 
-function offer(
-  versions: readonly string[],
-  options: DialOptions,
-  settled: (outcome: DialOutcome) => void,
-): () => void {
+function offer(versions: readonly string[], options: DialOptions, settled: (outcome: DialOutcome) => void): () => void {
   const { url, invitation, prover, clock, connectMsMax, trust = systemConnectOptions } = options;
   const target = targetOf(invitation);
   const proof = prover.prove({ method: 'GET', target });

@@ -41,8 +41,7 @@ test('a long frame arrives in a place of its own, and those around it are whole'
   for (const length of [65_536, 7_001, 1_200_000]) {
     const reader = new FrameReader(1_000_000);
     const read: Frame[] = [];
-    for (let at = 0; at < stream.length; at += length)
-      read.push(...reader.push(stream.subarray(at, at + length)));
+    for (let at = 0; at < stream.length; at += length) read.push(...reader.push(stream.subarray(at, at + length)));
     expect(plain(read)).toEqual(plain(frames));
   }
   const reader = new FrameReader(1_000_000);

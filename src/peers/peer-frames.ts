@@ -75,8 +75,7 @@ export function inPieces(frame: SentFrame): Frame[] {
   const pieceOf = (body: Uint8Array): Frame => ({ kind: pieceKind, id: 0, body });
   const pieces = [pieceOf(headerOf(frame))];
   for (const part of piecesOf(frame.body)) {
-    for (let at = 0; at < part.length; at += pieceBytes)
-      pieces.push(pieceOf(part.subarray(at, at + pieceBytes)));
+    for (let at = 0; at < part.length; at += pieceBytes) pieces.push(pieceOf(part.subarray(at, at + pieceBytes)));
   }
   return pieces;
 }

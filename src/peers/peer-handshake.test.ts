@@ -43,9 +43,7 @@ async function knock(
   const socket = createConnection({ host: '127.0.0.1', port: n1.port });
   socket.on('error', () => socket.destroy());
   socket.write(`${lines.join('\r\n')}\r\n\r\n`);
-  const answer = await new Promise<string>((resolve) =>
-    socket.once('data', (chunk) => resolve(String(chunk))),
-  );
+  const answer = await new Promise<string>((resolve) => socket.once('data', (chunk) => resolve(String(chunk))));
   return { socket, answer };
 }
 
@@ -94,12 +92,8 @@ test('who is not meant, not known or of another version is refused with the reas
   expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain(
     '426 This node speaks tercet-peer/3, tercet-peer/2',
   );
-  expect(await reasonOf(n1, asN2(targetOf({ from: 'n2', to: 'n3', ...run })))).toContain(
-    '409 This is n1, not "n3"',
-  );
-  expect(await reasonOf(n1, asN2(targetOf({ from: 'n3', to: 'n1', ...run })))).toContain(
-    '401 The proof is that',
-  );
+  expect(await reasonOf(n1, asN2(targetOf({ from: 'n2', to: 'n3', ...run })))).toContain('409 This is n1, not "n3"');
+  expect(await reasonOf(n1, asN2(targetOf({ from: 'n3', to: 'n1', ...run })))).toContain('401 The proof is that');
   expect(await reasonOf(n1, { target: '/calendar' })).toContain('404 Peers are met at /_peer');
   const target = targetOf({ from: 'n4', to: 'n1', ...run });
   const stranger = { target, proof: proverOf('n4').prove({ method: 'GET', target }) };
@@ -173,9 +167,7 @@ test('a node whose release cannot be found out gets no stream', async () => {
   const n1 = await startNode('n1');
   await gone.close();
   n1.transport.addPeer({ name: 'n2', url: gone.url });
-  expect(await reasonOf(n1, { upgrade: releasedOffer })).toContain(
-    '503 n1 has to reach n2 to learn its release',
-  );
+  expect(await reasonOf(n1, { upgrade: releasedOffer })).toContain('503 n1 has to reach n2 to learn its release');
 });
 
 test('an invitation that was overheard is of no use a second time', async () => {

@@ -112,10 +112,8 @@ export function judge(request: UpgradeRequest, context: JudgeContext): Judgement
   const { self, cluster, prover, isPeer } = context;
   const { method, target, upgrade, proof } = request;
   const [path, query = ''] = target.split('?', 2);
-  if (method !== 'GET' || path !== peerPath)
-    return refused(404, 'not_found', `Peers are met at ${peerPath}.`);
-  if (proof === undefined)
-    return refused(401, 'unauthorized', 'The peer did not prove that it has the secret.');
+  if (method !== 'GET' || path !== peerPath) return refused(404, 'not_found', `Peers are met at ${peerPath}.`);
+  if (proof === undefined) return refused(401, 'unauthorized', 'The peer did not prove that it has the secret.');
   const proven = prover.check(proof, { method, target });
   if (proven.kind === 'before_start') return refused(401, justStarted, whyNotProven(proven));
   if (proven.kind !== 'proven') return refused(401, 'unauthorized', whyNotProven(proven));
@@ -177,14 +175,8 @@ export function acceptanceHead(version: string, proof: string): string {
 export function refusalAnswer({ status, error, reason }: Refusal): string {
   const body = `${JSON.stringify({ error, reason })}\n`;
   const versions =
-    status === 426
-      ? [`Upgrade: ${peerVersions.join(', ')}`, 'Connection: Upgrade, close']
-      : ['Connection: close'];
-  const headers = [
-    ...versions,
-    'Content-Type: application/json',
-    `Content-Length: ${Buffer.byteLength(body)}`,
-  ];
+    status === 426 ? [`Upgrade: ${peerVersions.join(', ')}`, 'Connection: Upgrade, close'] : ['Connection: close'];
+  const headers = [...versions, 'Content-Type: application/json', `Content-Length: ${Buffer.byteLength(body)}`];
   return headOf(status, headers) + body;
 }
 

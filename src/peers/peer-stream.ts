@@ -211,9 +211,7 @@ export class PeerStream {
       }
     } catch (error) {
       if (!(error instanceof GarbageError)) this.#options.onDefect(error);
-      this.destroy(
-        error instanceof GarbageError ? `the peer sent ${error.message}` : 'a defect in this node',
-      );
+      this.destroy(error instanceof GarbageError ? `the peer sent ${error.message}` : 'a defect in this node');
     }
   }
 

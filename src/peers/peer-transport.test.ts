@@ -262,9 +262,7 @@ test('a peer that says nothing any more is given up, and found again when it spe
   proxy.setStalled(true);
   await until(() => expect(n1.transport.linkState('n2').kind).not.toBe('up'));
   expect(n1.logged.map(({ reason }) => reason)).toContain('no word from the peer for 100 ms');
-  await until(() =>
-    expect(n2.logged.map(({ reason }) => reason)).toContain('no word from the peer for 100 ms'),
-  );
+  await until(() => expect(n2.logged.map(({ reason }) => reason)).toContain('no word from the peer for 100 ms'));
   proxy.setStalled(false);
   await untilUp(n1, n2);
 });

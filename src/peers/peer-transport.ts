@@ -29,13 +29,7 @@ import { type MessageHandler, PeerAcceptor, type RequestHandler } from './peer-a
 import type { MessageBytes } from './peer-frames.ts';
 import { type PeerProver, proofHeader, targetOf } from './peer-handshake.ts';
 import { type PeerLimits, peerLimits } from './peer-limits.ts';
-import {
-  type LinkState,
-  type PeerAddress,
-  PeerLink,
-  PeerRequestError,
-  type SendOutcome,
-} from './peer-link.ts';
+import { type LinkState, type PeerAddress, PeerLink, PeerRequestError, type SendOutcome } from './peer-link.ts';
 import type { Order } from './peer-stream.ts';
 import { pulseVersion } from './peer-versions.ts';
 import { Pulse, type PulseDial } from './pulse/pulse.ts';
@@ -105,8 +99,7 @@ export const noPeers: PeerTransport = {
   addPeer() {},
   removePeer: async () => {},
   send: () => 'link_down',
-  request: () =>
-    Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
+  request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
   reportMalformed() {},
   linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
   noteWrite() {},

@@ -46,19 +46,14 @@ test('a malformed response counts as none, and its receiver logs it', async () =
 
 test('a handler without a part in the matter refuses the request like an unknown one', async () => {
   const { n1, n2 } = await pairWith(() => undefined);
-  await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toThrow(
-    'does not know requests of kind',
-  );
+  await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toThrow('does not know requests of kind');
   expect(n2.defects).toEqual([]);
 });
 
 test.each([
   [{ ...message, isRepeatable: true }, 'refused'],
   [message, 'failed_there'],
-] as const)(
-  'an operating error is a refusal only if the request may be repeated (%#)',
-  async (served, kind) => {
-    const { n1 } = await pairWith(() => Promise.reject(failure('no_leader')), served);
-    await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toMatchObject({ kind });
-  },
-);
+] as const)('an operating error is a refusal only if the request may be repeated (%#)', async (served, kind) => {
+  const { n1 } = await pairWith(() => Promise.reject(failure('no_leader')), served);
+  await expect(requestPeer(n1.transport, 'n2', message, { ids: [] })).rejects.toMatchObject({ kind });
+});

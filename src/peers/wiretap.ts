@@ -30,8 +30,7 @@ export function tapTransport(tap: Wiretap, transport: PeerTransport): PeerTransp
       return transport.send(peer, kind, bytes, order);
     },
     request(peer, kind, bytes, options) {
-      if (tap.listener === undefined && kind !== waitingKind)
-        return transport.request(peer, kind, bytes, options);
+      if (tap.listener === undefined && kind !== waitingKind) return transport.request(peer, kind, bytes, options);
       tap.listener?.({ way: wayTo(transport, peer), peer, kind, bytes });
       return transport.request(peer, kind, bytes, options).then((answer) => {
         tap.listener?.({ way: 'arrived', peer, kind, bytes: answer, question: bytes });

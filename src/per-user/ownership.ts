@@ -25,11 +25,7 @@ export function isNamedAfter(database: string, user: string | undefined): boolea
 export type OwnerRight = 'admin' | 'member';
 
 /** Gives the user exactly this right. Undefined: the user has it already. */
-export function withUser(
-  security: SecurityObject,
-  user: string,
-  right: OwnerRight,
-): SecurityObject | undefined {
+export function withUser(security: SecurityObject, user: string, right: OwnerRight): SecurityObject | undefined {
   const { admins, members } = security;
   if (admins.names.includes(user) === (right === 'admin') && members.names.includes(user)) return undefined;
   const added = (group: SecurityGroup) => ({ ...group, names: [...new Set([user, ...group.names])] });

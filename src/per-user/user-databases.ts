@@ -134,8 +134,7 @@ export class UserDatabases implements UserDatabaseServices {
       try {
         return await this.#provideOnce(database, person);
       } catch (cause) {
-        const mayPass =
-          cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
+        const mayPass = cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
         if (!mayPass) throw cause;
         if (clock.monotonic() >= deadline)
           throw failure('service_unavailable', `The user's database is not ready: ${cause.message}`);

@@ -45,39 +45,31 @@ test.each(['anna', '김민수', 'أمل', '😀', '\tx', '\ufeffa'])('the databa
   expect(userOf('userdb-', databaseOf('userdb-', user))).toBe(user);
 });
 
-test.each(['userdb-', 'userdb-6', 'userdb-61x', 'userdb-ff', 'other-61'])(
-  '%s is the database of no user',
-  (name) => {
-    expect(userOf('userdb-', name)).toBeUndefined();
-  },
-);
+test.each(['userdb-', 'userdb-6', 'userdb-61x', 'userdb-ff', 'other-61'])('%s is the database of no user', (name) => {
+  expect(userOf('userdb-', name)).toBeUndefined();
+});
 
-test.each([0, 1, 2])(
-  'the next leader finishes the work of one that was lost after %d entries',
-  async (count) => {
-    const { databases, group, newUpkeep, users } = await opened();
-    await write(users, idOf('anna'), {});
-    const { answer, entries } = group;
-    const last = entries.length + count;
-    group.answer = (entry, rule) => {
-      group.leads = entry.index <= last;
-      return group.leads
-        ? answer(entry, rule)
-        : { kind: 'rejected', reason: 'not_leader', leader: undefined };
-    };
-    const first = newUpkeep();
-    first.start();
-    await until(() => !group.leads);
-    await first.close();
-    const members = databases.has(ofAnna) ? databases.get(ofAnna).security().members : undefined;
-    expect(members).toEqual([undefined, adminsOnly.members, anna][count]);
-    Object.assign(group, { answer, leads: true });
-    const next = newUpkeep();
-    next.start();
-    await until(() => !next.isDue('anna'));
-    expect(databases.get(ofAnna).security()).toEqual({ admins: anna, members: anna });
-  },
-);
+test.each([0, 1, 2])('the next leader finishes the work of one that was lost after %d entries', async (count) => {
+  const { databases, group, newUpkeep, users } = await opened();
+  await write(users, idOf('anna'), {});
+  const { answer, entries } = group;
+  const last = entries.length + count;
+  group.answer = (entry, rule) => {
+    group.leads = entry.index <= last;
+    return group.leads ? answer(entry, rule) : { kind: 'rejected', reason: 'not_leader', leader: undefined };
+  };
+  const first = newUpkeep();
+  first.start();
+  await until(() => !group.leads);
+  await first.close();
+  const members = databases.has(ofAnna) ? databases.get(ofAnna).security().members : undefined;
+  expect(members).toEqual([undefined, adminsOnly.members, anna][count]);
+  Object.assign(group, { answer, leads: true });
+  const next = newUpkeep();
+  next.start();
+  await until(() => !next.isDue('anna'));
+  expect(databases.get(ofAnna).security()).toEqual({ admins: anna, members: anna });
+});
 
 test('earlier users get their databases once: the next leader looks at none of them, and no timer runs', async () => {
   const { after, databases, newUpkeep, users } = await opened();

@@ -82,9 +82,7 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     const name = databaseOf(prefix, person);
     if (!databases.has(name)) return true;
     const security = databases.get(name).security();
-    return (
-      security === adminsOnly || (this.#ownerRight() === 'member' && security.admins.names.includes(person))
-    );
+    return security === adminsOnly || (this.#ownerRight() === 'member' && security.admins.names.includes(person));
   }
 
   /** Rule 5. @throws TercetError */
@@ -156,14 +154,10 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     }
     if (state === 'deleted') await this.#takeAway({ user, name });
     const id = grantId(user);
-    if (users.readLocal(id) !== undefined)
-      await users.replaceLocal({ id, named: undefined, body: undefined });
+    if (users.readLocal(id) !== undefined) await users.replaceLocal({ id, named: undefined, body: undefined });
   }
 
-  async #grant(
-    users: Database,
-    { name, user }: { readonly user: string; readonly name: string },
-  ): Promise<void> {
+  async #grant(users: Database, { name, user }: { readonly user: string; readonly name: string }): Promise<void> {
     const { changes, databases } = this.context;
     const right = this.#ownerRight();
     const id = grantId(user);

@@ -5,8 +5,7 @@ import { builtInReducer } from './built-in-reduces.ts';
 function reduced(name: string, values: readonly unknown[], keys: readonly unknown[] = values): unknown {
   const reducer = builtInReducer(name)!;
   const rows = values.map((value, at) => ({ id: `d${at}`, key: keys[at], value }));
-  const shown = (reduction: unknown) =>
-    reducer.finish === undefined ? reduction : reducer.finish(reduction);
+  const shown = (reduction: unknown) => (reducer.finish === undefined ? reduction : reducer.finish(reduction));
   const whole = shown(reducer.reduce(rows));
   const parts = rows.map((row) => JSON.parse(JSON.stringify(reducer.reduce([row]))));
   expect(shown(reducer.rereduce(parts))).toEqual(whole);
@@ -48,9 +47,7 @@ it.each([
 it('counts distinct keys to within a few percent', () => {
   const keys = Array.from({ length: 30_000 }, (_, at) => [`key ${at % 10_000}`, at % 2]);
   const reducer = builtInReducer('_approx_count_distinct')!;
-  const estimate = reducer.finish!(
-    reducer.reduce(keys.map((key, at) => ({ id: `${at}`, key, value: null }))),
-  );
+  const estimate = reducer.finish!(reducer.reduce(keys.map((key, at) => ({ id: `${at}`, key, value: null }))));
   expect(estimate).toBeGreaterThan(9_400);
   expect(estimate).toBeLessThan(10_600);
   expect(reduced('_approx_count_distinct', ['a', 'b', 'a', 'c'])).toBe(3);

@@ -173,8 +173,7 @@ const stats: Reducer = {
 
 /** Statistics of a number, or of each place of a list. An object that has the five members already is taken as it is. */
 function statsOf(value: unknown): Stats | readonly Stats[] {
-  if (typeof value === 'number')
-    return { sum: value, count: 1, min: value, max: value, sumsqr: value * value };
+  if (typeof value === 'number') return { sum: value, count: 1, min: value, max: value, sumsqr: value * value };
   if (Array.isArray(value)) return value.map((item) => statsOf(item) as Stats);
   if (typeof value !== 'object' || value === null)
     throw notCountable(`non-numeric _stats input: ${JSON.stringify(value)}`);
@@ -221,8 +220,7 @@ type Registers = Readonly<Record<string, number>>;
 
 const distinct: Reducer = {
   name: '_approx_count_distinct',
-  reduce: (rows) =>
-    rows.map(({ key }) => registerOf(JSON.stringify(key))).reduce<Registers>(joinRegisters, {}),
+  reduce: (rows) => rows.map(({ key }) => registerOf(JSON.stringify(key))).reduce<Registers>(joinRegisters, {}),
   rereduce: (reductions) => (reductions as readonly Registers[]).reduce(joinRegisters, {}),
   finish: (reduction) => estimate(reduction as Registers),
 };

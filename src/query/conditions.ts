@@ -46,12 +46,7 @@ function compileMember(name: string, argument: unknown, context: Context): Match
     case '$or':
       return compileEach(name, argument, context, context.negated ? 'all' : 'any');
     case '$nor':
-      return compileEach(
-        name,
-        argument,
-        { ...context, negated: !context.negated },
-        context.negated ? 'any' : 'all',
-      );
+      return compileEach(name, argument, { ...context, negated: !context.negated }, context.negated ? 'any' : 'all');
     case '$not':
       if (!isJsonObject(argument)) throw badArgument(name, argument);
       return compileCondition(argument, { ...context, negated: !context.negated });

@@ -112,8 +112,7 @@ const letterOrDigit = /[0-9A-Za-z]/;
 
 /** @throws TercetError `bad_arg` for a malformed pattern or an unsupported construct */
 export function parseRegex(pattern: string): RegexNode {
-  if (pattern.length > patternLengthMax)
-    throw refused(pattern, `it is longer than ${patternLengthMax} characters`);
+  if (pattern.length > patternLengthMax) throw refused(pattern, `it is longer than ${patternLengthMax} characters`);
   const reader: PatternReader = { pattern, place: 0, options: [] };
   const root = readAlternatives(reader);
   if (reader.place < pattern.length) throw refused(pattern, 'a parenthesis is not opened');
@@ -128,10 +127,7 @@ interface PatternReader {
 }
 
 function refused(pattern: string, why: string): TercetError {
-  return badRequest(
-    `Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`,
-    'bad_arg',
-  );
+  return badRequest(`Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`, 'bad_arg');
 }
 
 function peek(reader: PatternReader): string {
@@ -247,18 +243,13 @@ function readGroup(reader: PatternReader): RegexNode {
   if (look === undefined && peek(reader) === '?') {
     const isKnown = take(reader, groupNamePattern) !== undefined || takeOptions(reader, groupOptionsPattern);
     if (!isKnown)
-      throw refused(
-        reader.pattern,
-        `(${reader.pattern.slice(reader.place, reader.place + 2)} is not offered`,
-      );
+      throw refused(reader.pattern, `(${reader.pattern.slice(reader.place, reader.place + 2)} is not offered`);
   }
   const inner = readAlternatives(reader);
   if (peek(reader) !== ')') throw refused(reader.pattern, 'a parenthesis is not closed');
   reader.place++;
   reader.options = options;
-  return look === undefined
-    ? inner
-    : { kind: 'look', part: inner, isAhead: look[1] === '', negated: look[2] === '!' };
+  return look === undefined ? inner : { kind: 'look', part: inner, isAhead: look[1] === '', negated: look[2] === '!' };
 }
 
 function readEscape(reader: PatternReader): RegexNode {
@@ -327,8 +318,7 @@ function readClass(reader: PatternReader): RegexNode {
     const isRange = peek(reader) === '-' && (reader.pattern[reader.place + 1] ?? ']') !== ']';
     if (isRange) reader.place++;
     const to = isRange ? readClassItem(reader) : from;
-    if (typeof to !== 'number' || to < from)
-      throw refused(reader.pattern, 'a range of characters is out of order');
+    if (typeof to !== 'number' || to < from) throw refused(reader.pattern, 'a range of characters is out of order');
     sets.push({ negated: false, ranges: [[from, to]] });
   }
   reader.place++;

@@ -26,9 +26,7 @@ const patterns = fc.letrec<{ any: string; atom: string }>((tie) => ({
     ),
     tie('any').map((inner) => `(${inner})`),
     tie('any').map((inner) => `(?:${inner})`),
-    fc
-      .tuple(fc.constantFrom('=', '!', '<=', '<!'), tie('any'))
-      .map(([look, inner]) => `((?${look}${inner}))`),
+    fc.tuple(fc.constantFrom('=', '!', '<=', '<!'), tie('any')).map(([look, inner]) => `((?${look}${inner}))`),
   ),
   any: fc
     .array(
@@ -127,17 +125,12 @@ describe('a regular expression', () => {
     expect(() => compileRegex(pattern)).toThrow('too complex');
   });
 
-  it.each([
-    '(a+)+$',
-    '^(a|a)*$',
-    '^(a|aa)+$',
-    'a*a*a*a*a*a*a*a*b',
-    '((){1000}){1000}b',
-    '(.*)*x',
-    '(?=(a+)+$)',
-  ])('%j, which has no end in an engine that goes back, ends', (pattern) => {
-    expect(compileRegex(pattern)(`${'a'.repeat(2_000)}!`)).toBe(false);
-  });
+  it.each(['(a+)+$', '^(a|a)*$', '^(a|aa)+$', 'a*a*a*a*a*a*a*a*b', '((){1000}){1000}b', '(.*)*x', '(?=(a+)+$)'])(
+    '%j, which has no end in an engine that goes back, ends',
+    (pattern) => {
+      expect(compileRegex(pattern)(`${'a'.repeat(2_000)}!`)).toBe(false);
+    },
+  );
 
   it('does not search a text that is longer than the limit', () => {
     expect(compileRegex('a')('a'.repeat(searchedLengthMax))).toBe(true);

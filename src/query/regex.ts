@@ -155,11 +155,7 @@ interface Pass {
 }
 
 /** Calls `isEnough` with each index at which a match ends. Returns true as soon as that does. */
-function search(
-  { instructions, isBackwards }: Program,
-  text: string,
-  isEnough: (index: number) => boolean,
-): boolean {
+function search({ instructions, isBackwards }: Program, text: string, isEnough: (index: number) => boolean): boolean {
   const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
   let places = [0];
   for (let index = isBackwards ? text.length : 0; ; ) {
@@ -189,11 +185,7 @@ function codePointBefore(text: string, index: number): number | undefined {
 }
 
 /** Follows forks and assertions from the given places. Returns the places that wait for the next character. */
-function enterAll(
-  { instructions, looks, reached, text }: Pass,
-  stack: number[],
-  index: number,
-): readonly number[] {
+function enterAll({ instructions, looks, reached, text }: Pass, stack: number[], index: number): readonly number[] {
   const waiting: number[] = [];
   while (stack.length > 0) {
     const place = stack.pop()!;
@@ -273,8 +265,7 @@ function accepts({ ignoreCase, negated, sets }: SetNode, code: number): boolean 
 }
 
 function contains({ negated, property, ranges }: CharacterSet, code: number): boolean {
-  const isIn =
-    property?.test(String.fromCodePoint(code)) ?? ranges.some(([from, to]) => code >= from && code <= to);
+  const isIn = property?.test(String.fromCodePoint(code)) ?? ranges.some(([from, to]) => code >= from && code <= to);
   return isIn !== negated;
 }
 

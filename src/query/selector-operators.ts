@@ -58,8 +58,7 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
     case '$mod':
       return remainder(argument);
     case '$beginsWith': {
-      if (typeof argument !== 'string')
-        throw badRequest(`Invalid operator: ${name} needs a text`, 'invalid_operator');
+      if (typeof argument !== 'string') throw badRequest(`Invalid operator: ${name} needs a text`, 'invalid_operator');
       return (value) => typeof value === 'string' && value.startsWith(argument);
     }
     default:
@@ -68,10 +67,7 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
 }
 
 export function badArgument(name: string, argument: unknown): TercetError {
-  return badRequest(
-    `Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`,
-    'bad_arg',
-  );
+  return badRequest(`Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`, 'bad_arg');
 }
 
 /** In this comparison any other type comes before all ids. */

@@ -178,10 +178,7 @@ describe('a selector', () => {
     [{ a: { $mod: [0, 1] } }, '400 bad_arg: Bad argument for operator $mod: [0,1]'],
     [{ a: { $mod: [2] } }, '400 bad_arg: Bad argument for operator $mod: [2]'],
     [{ a: { $elemMatch: 1 } }, '400 bad_arg: Bad argument for operator $elemMatch: 1'],
-    [
-      { a: { $regex: '(' } },
-      '400 bad_arg: Bad argument for operator $regex: "(": a parenthesis is not closed',
-    ],
+    [{ a: { $regex: '(' } }, '400 bad_arg: Bad argument for operator $regex: "(": a parenthesis is not closed'],
     [{ 'a..b': 1 }, '400 bad_request: Invalid field name: a..b'],
     [{ '': 1 }, '400 bad_request: Invalid field name: '],
   ])('%j is refused with %s', (selector, error) => {
@@ -189,8 +186,7 @@ describe('a selector', () => {
   });
 
   it('is refused when nested too deeply, however deep', () => {
-    const nested = (depth: number): unknown =>
-      JSON.parse(`${'{"$not":'.repeat(depth)}{}${'}'.repeat(depth)}`);
+    const nested = (depth: number): unknown => JSON.parse(`${'{"$not":'.repeat(depth)}{}${'}'.repeat(depth)}`);
     expect(compileSelector(nested(62))({})).toBe(true);
     expect(refusal(nested(64))).toBe('400 bad_request: Selector error: nested deeper than 64');
     expect(refusal(nested(100_000))).toBe('400 bad_request: Selector error: nested deeper than 64');

@@ -101,9 +101,7 @@ export function isWithinSize(whole: unknown, sizeMax: number, nameWeight = 0): b
     left -= weight * sizeOf(value instanceof ExactNumber ? value.text : value);
     if (left < 0) return false;
     if (Array.isArray(value)) return value.every((item) => fits(item));
-    return (
-      !isJsonObject(value) || namesInOrder(value).every((name) => fits(name, nameWeight) && fits(value[name]))
-    );
+    return !isJsonObject(value) || namesInOrder(value).every((name) => fits(name, nameWeight) && fits(value[name]));
   };
   return fits(whole);
 }

@@ -295,10 +295,7 @@ function accentBytes(weights: CollationData['weights']): ReadonlyMap<number, rea
         const bytes =
           beyond < 0
             ? [usual + place]
-            : [
-                usual + accentsOfOneByte + Math.floor(beyond / accentsOfOneByte),
-                usual + (beyond % accentsOfOneByte),
-              ];
+            : [usual + accentsOfOneByte + Math.floor(beyond / accentsOfOneByte), usual + (beyond % accentsOfOneByte)];
         return [weight, bytes] as const;
       }),
   );

@@ -50,8 +50,7 @@ test('whatever a disk forgets, a place counts only for those who have seen the f
 test('after very many runs the oldest places count no more, and later ones still do', () => {
   let chapters: readonly Chapter[] = [];
   const runsOfNode = chaptersMax + 10;
-  for (let run = 0; run < runsOfNode; run += 1)
-    chapters = withChapter(chapters, { name: `c${run}`, after: 5 + run });
+  for (let run = 0; run < runsOfNode; run += 1) chapters = withChapter(chapters, { name: `c${run}`, after: 5 + run });
   const end = 5 + runsOfNode;
   expect(chapters).toHaveLength(chaptersMax);
   expect(isWithin(chapters, { chapter: undefined, place: 5 }, end)).toBe(false);

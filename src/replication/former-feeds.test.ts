@@ -44,9 +44,7 @@ test('few landmarks stay, and no reader repeats more than half of what lies ahea
       const feeds = [{ incarnation: 'other', chapters: [], landmarks }];
       const places = Array.from({ length: end }, (_, at) => at + 1);
       const repeated = (place: number) => place - presentPlace(feeds, { incarnation: 'other', place })!;
-      expect(places.filter((place) => repeated(place) < 0 || repeated(place) > (end - place) / 2)).toEqual(
-        [],
-      );
+      expect(places.filter((place) => repeated(place) < 0 || repeated(place) > (end - place) / 2)).toEqual([]);
     }),
     { numRuns: 30 },
   );

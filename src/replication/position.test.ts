@@ -10,13 +10,10 @@ test.each([
     { term: 3, index: 45 },
     { term: 1_766_000_000_000, index: 40 },
   ],
-])(
-  'of %j and %j the second is later, also where a forced membership went on from before the first',
-  (one, other) => {
-    expect(later(one, other)).toBe(other);
-    expect(later(other, one)).toBe(other);
-  },
-);
+])('of %j and %j the second is later, also where a forced membership went on from before the first', (one, other) => {
+  expect(later(one, other)).toBe(other);
+  expect(later(other, one)).toBe(other);
+});
 
 const [here, there] = ['5f1c'.repeat(4), '88aa'.repeat(4)] as const;
 
@@ -45,10 +42,7 @@ test.each([
   expect(resumeFrom(namedPositions(parsePosition(`42-${here}`)), now)).toBe(0);
 });
 
-test.each(['23-g1AAAACReJzLYWBgYMpg', '23-g1AAAAC~7-x', '17'])(
-  '%s of another product names no place',
-  (token) => {
-    expect(parsePosition(token).kind).toBe('position');
-    expect(namedPositions(parsePosition(token))).toEqual([]);
-  },
-);
+test.each(['23-g1AAAACReJzLYWBgYMpg', '23-g1AAAAC~7-x', '17'])('%s of another product names no place', (token) => {
+  expect(parsePosition(token).kind).toBe('position');
+  expect(namedPositions(parsePosition(token))).toEqual([]);
+});

@@ -93,11 +93,7 @@ export function namedPositions(token: PositionToken): readonly Position[] {
  * forgot it), rewinds to 0.
  * @param here the end of the feed
  */
-export function resumeFrom(
-  named: readonly Position[],
-  here: Position,
-  chapters: readonly Chapter[] = [],
-): number {
+export function resumeFrom(named: readonly Position[], here: Position, chapters: readonly Chapter[] = []): number {
   const ours = named.filter(({ incarnation }) => incarnation === here.incarnation);
   const counting = ours.filter((position) => isWithin(chapters, position, here.place));
   return Math.max(0, ...counting.map(({ place }) => place));

@@ -151,11 +151,7 @@ function* drain(node: string, attempt: string): Steps<Obstacle | undefined> {
 }
 
 /** Invariant 1. */
-function* lacksOf(
-  leaving: string,
-  has: readonly Extent[],
-  staying: readonly string[],
-): Steps<readonly Lack[]> {
+function* lacksOf(leaving: string, has: readonly Extent[], staying: readonly string[]): Steps<readonly Lack[]> {
   const answers = yield* ask(staying, { op: 'copied', from: leaving });
   const failed = has.filter(({ error }) => error !== undefined);
   const lacks = failed.map((extent): Lack => ({ ...extent, node: leaving, changes: 0, of: 0 }));
@@ -179,18 +175,14 @@ function* checkOwners(staying: readonly string[]): Steps<Obstacle | undefined> {
     return awaitsOwner || others.length === 0 || others.some((owner) => !whole.includes(owner));
   });
   if (alone.length > 0) return { kind: 'only_owner', databases: namesOf(alone) };
-  return staying.length > 0 && behind.length > 0
-    ? { kind: 'owners_behind', databases: namesOf(behind) }
-    : undefined;
+  return staying.length > 0 && behind.length > 0 ? { kind: 'owners_behind', databases: namesOf(behind) } : undefined;
 }
 
 /** No node copies a database that it does not have, such as a replica that a drop has kept. */
 function* checkOwnDatabases(has: readonly Extent[], staying: readonly string[]): Steps<Obstacle | undefined> {
   const own = namesOf(has.filter(({ isOwn, place }) => isOwn === true && place > 0));
   if (own.length === 0) return undefined;
-  const known = (yield* ask(staying, { op: 'extent' })).map(
-    (extents) => extents && new Set(namesOf(extents)),
-  );
+  const known = (yield* ask(staying, { op: 'extent' })).map((extents) => extents && new Set(namesOf(extents)));
   const databases = own.filter((database) => known.some((names) => names?.has(database) === false));
   return databases.length === 0 ? undefined : { kind: 'uncopied', databases };
 }

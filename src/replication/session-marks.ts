@@ -84,16 +84,13 @@ function strongest(marks: readonly Mark[]): readonly Mark[] {
 
 /** Whether a node that has reached the first mark has reached the second one, too. */
 function includes(one: Mark, other: Mark): boolean {
-  if (one.kind === 'holders')
-    return other.kind === 'holders' && one.nodes.every((node) => other.nodes.includes(node));
+  if (one.kind === 'holders') return other.kind === 'holders' && one.nodes.every((node) => other.nodes.includes(node));
   return other.kind === one.kind && other.feed === one.feed && other.through <= one.through;
 }
 
 /** Many replicas form very many quorums. The nodes that several quorums have in common hold the data of all of them. */
 function fewer(marks: readonly Mark[], node: string): readonly Mark[] {
-  const quorums = marks.flatMap((mark) =>
-    mark.kind === 'holders' && mark.nodes.includes(node) ? [mark.nodes] : [],
-  );
+  const quorums = marks.flatMap((mark) => (mark.kind === 'holders' && mark.nodes.includes(node) ? [mark.nodes] : []));
   if (quorums.length <= holdersMarksMax) return marks;
   const nodes = quorums.reduce((common, quorum) => common.filter((each) => quorum.includes(each)));
   return strongest([{ kind: 'holders', nodes }, ...marks]);

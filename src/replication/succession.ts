@@ -36,7 +36,6 @@ export function successionOf(
     isHolder && held?.incarnation === at.incarnation && held.place === at.place; // Invariant 1.
   if (isBase(own)) return { takes: 'replica' };
   const isGathered =
-    own.place === 0 ||
-    [at, ...gathered].some((end) => end.incarnation === own.incarnation && end.place >= own.place); // Invariant 2.
+    own.place === 0 || [at, ...gathered].some((end) => end.incarnation === own.incarnation && end.place >= own.place); // Invariant 2.
   return { takes: isBase(copy) ? 'copy' : 'nothing', old: isGathered ? 'deleted' : 'moves_in' };
 }

@@ -79,13 +79,10 @@ export function applySwitchCommand<To extends Placement>(
   }
   if (state === undefined) return ignored;
   // Invariant 1.
-  if ('closed' in command ? command.closed !== state.closed : command.prepared !== state.prepared)
-    return ignored;
+  if ('closed' in command ? command.closed !== state.closed : command.prepared !== state.prepared) return ignored;
   switch (command.kind) {
     case 'close':
-      return state.closed === undefined
-        ? changed({ ...state, closed: index, tries: state.tries + 1 })
-        : ignored;
+      return state.closed === undefined ? changed({ ...state, closed: index, tries: state.tries + 1 }) : ignored;
     case 'reopen':
       return changed({ ...state, closed: undefined, setback: command.reason });
     case 'cancel':

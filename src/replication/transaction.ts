@@ -27,11 +27,7 @@ export type TransactionDecision =
   | { readonly kind: 'commit' | 'repeated' | 'unknown' }
   | { readonly kind: 'conflict'; readonly id: string };
 
-export function decideTransaction<Version>({
-  current,
-  reads,
-  traces,
-}: TransactionFacts<Version>): TransactionDecision {
+export function decideTransaction<Version>({ current, reads, traces }: TransactionFacts<Version>): TransactionDecision {
   // A transaction has outdated its own reads, so its repetition has to be recognised first.
   if (traces.includes('made')) return { kind: 'repeated' };
   if (traces.length > 0 && !traces.includes('not_made')) return { kind: 'unknown' };
@@ -40,9 +36,6 @@ export function decideTransaction<Version>({
 }
 
 /** The ids of invariant 1, each once. */
-export function lockedIds(
-  reads: ReadonlyMap<string, unknown>,
-  written: readonly string[],
-): readonly string[] {
+export function lockedIds(reads: ReadonlyMap<string, unknown>, written: readonly string[]): readonly string[] {
   return [...new Set([...reads.keys(), ...written])];
 }

@@ -49,8 +49,7 @@ function withoutIdentity({ identity: _, ...end }: EndSpec): EndSpec {
 }
 
 function userAt(end: EndSpec): string | undefined {
-  const login =
-    end.kind === 'remote' ? /^basic +(.+)/i.exec(end.headers.authorization ?? '')?.[1] : undefined;
+  const login = end.kind === 'remote' ? /^basic +(.+)/i.exec(end.headers.authorization ?? '')?.[1] : undefined;
   return login && Buffer.from(login, 'base64').toString().split(':')[0];
 }
 
@@ -64,10 +63,7 @@ async function filterCode(
   const document = await source.readDesign(design, signal);
   if (!isJsonObject(document)) return undefined;
   const path = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
-  const code = path.reduce<unknown>(
-    (value, member) => (isJsonObject(value) ? value[member] : undefined),
-    document,
-  );
+  const code = path.reduce<unknown>((value, member) => (isJsonObject(value) ? value[member] : undefined), document);
   if (typeof code === 'string' && !/\b(?:require|this)\b/.test(code)) return code;
   // The function may read any other member of its design document.
   const members = Object.entries(document).filter(([member]) => !member.startsWith('_'));

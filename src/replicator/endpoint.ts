@@ -137,10 +137,7 @@ export interface ReplicationEndpoint {
   close(): void;
 }
 
-export type Checkpoints = Pick<
-  ReplicationEndpoint,
-  'readCheckpoint' | 'writeCheckpoint' | 'verifyCheckpoint'
->;
+export type Checkpoints = Pick<ReplicationEndpoint, 'readCheckpoint' | 'writeCheckpoint' | 'verifyCheckpoint'>;
 
 /** A fault of one end. `fatal`: the same request cannot succeed until somebody changes something. */
 export class EndpointFault extends Error {
@@ -194,11 +191,7 @@ export class ContentFault extends Error {}
  * attachment.
  */
 export async function* checkedContent(
-  {
-    name,
-    length,
-    open,
-  }: { readonly name: string; readonly length: number | undefined; readonly open: OpenContent },
+  { name, length, open }: { readonly name: string; readonly length: number | undefined; readonly open: OpenContent },
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
   let bytes = 0;
@@ -227,11 +220,7 @@ export function isRefusal(error: string): boolean {
   return refusals.has(error);
 }
 
-const functionErrors: ReadonlySet<string> = new Set([
-  'compilation_error',
-  'function_failed',
-  'unknown_error',
-]);
+const functionErrors: ReadonlySet<string> = new Set(['compilation_error', 'function_failed', 'unknown_error']);
 
 /** Whether the error means that a function could not decide on the document. It is then not refused. */
 export function isOfFunction(error: string): boolean {

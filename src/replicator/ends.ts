@@ -71,10 +71,7 @@ export function createEnds(request: ReplicationRequest, context: EndsContext): E
   };
 }
 
-async function admit(
-  { source, target }: ReplicationRequest,
-  { databases, wholeness }: EndsContext,
-): Promise<void> {
+async function admit({ source, target }: ReplicationRequest, { databases, wholeness }: EndsContext): Promise<void> {
   // A move into a region makes the node whole, so it cannot wait for that.
   if (source.kind === 'local' && 'movesInto' in databases.replication(source.name)) return;
   if (source.kind === 'local') await wholeness?.admit(source.name, 'read');

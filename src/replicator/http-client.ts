@@ -24,10 +24,7 @@ export interface RemoteAddress {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   /** Makes further headers for each request. */
-  readonly prove?: (request: {
-    readonly method: string;
-    readonly target: string;
-  }) => Readonly<Record<string, string>>;
+  readonly prove?: (request: { readonly method: string; readonly target: string }) => Readonly<Record<string, string>>;
 }
 
 export interface HttpClientOptions {

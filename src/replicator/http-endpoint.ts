@@ -158,11 +158,7 @@ export class HttpEndpoint implements ReplicationEndpoint {
   /**
    * Finds the document whose name the target refuses. It counts as missing, so that the later write refuses it by name.
    */
-  async #missingOfHalves(
-    named: WantedRevisions,
-    refusal: JsonReply,
-    signal: AbortSignal,
-  ): Promise<WantedRevisions> {
+  async #missingOfHalves(named: WantedRevisions, refusal: JsonReply, signal: AbortSignal): Promise<WantedRevisions> {
     // A target that also refuses an empty question does not refuse because of the names.
     const probe = { method: 'POST', path: '/_revs_diff', body: Buffer.from('{}'), signal } as const;
     if ((await this.#client.json(probe)).status === refusal.status)
@@ -241,8 +237,7 @@ function changesRequest(
 }
 
 function readChangesPage(body: unknown, limit: number): ChangesPage {
-  if (!isJsonObject(body) || !Array.isArray(body.results))
-    throw badReply('_changes is answered without results');
+  if (!isJsonObject(body) || !Array.isArray(body.results)) throw badReply('_changes is answered without results');
   if (body.results.length > limit) throw badReply('_changes is answered by more rows than asked for');
   const refused: Refusal[] = [];
   const rows = body.results.map((row) => readRow(row, refused));
@@ -291,8 +286,7 @@ function readDifference(body: unknown, named: WantedRevisions): WantedRevisions 
   for (const [id, difference] of Object.entries(body)) {
     const revisions = isJsonObject(difference) ? difference.missing : undefined;
     const asked = named.get(id);
-    if (asked === undefined || !Array.isArray(revisions))
-      throw badReply('_revs_diff is answered by a malformed row');
+    if (asked === undefined || !Array.isArray(revisions)) throw badReply('_revs_diff is answered by a malformed row');
     // Only revisions of the question count, so that the source is never asked for revisions that its own feed did not name.
     missing.set(
       id,

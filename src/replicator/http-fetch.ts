@@ -166,8 +166,7 @@ function nextChunkSize(documents: readonly TransferDocument[], current: number):
 }
 
 function readBulkGet(body: unknown, openAttachment: OpenAttachment): FetchedChunk {
-  if (!isJsonObject(body) || !Array.isArray(body.results))
-    throw badReply('_bulk_get is answered without results');
+  if (!isJsonObject(body) || !Array.isArray(body.results)) throw badReply('_bulk_get is answered without results');
   const found: unknown[] = [];
   const refused: Refusal[] = [];
   const failed: Refusal[] = [];

@@ -95,8 +95,7 @@ export class HttpPusher {
     if (reply === undefined) return;
     const error = isJsonObject(reply.body) ? reply.body.error : undefined;
     const wasRefused = reply.status !== 401 && typeof error === 'string' && isRefusal(error);
-    if (refusesContent.has(reply.status) || wasRefused)
-      tally.refuse(document, whatWasSaid(reply, writingOne));
+    if (refusesContent.has(reply.status) || wasRefused) tally.refuse(document, whatWasSaid(reply, writingOne));
     else if (reply.status === 500) tally.fail(document, whatWasSaid(reply, writingOne));
     else this.#client.requireSuccess(reply, 'writing a document');
   }
@@ -212,10 +211,7 @@ function multipartHeaders(document: TransferDocument, boundary: string): Readonl
 }
 
 function multipartLength(document: TransferDocument, boundary: string): number {
-  const parts = document.attachments.reduce(
-    (sum, one) => sum + partHead(boundary).byteLength + sentLength(one),
-    0,
-  );
+  const parts = document.attachments.reduce((sum, one) => sum + partHead(boundary).byteLength + sentLength(one), 0);
   return multipartHead(document, boundary).byteLength + parts + `\r\n--${boundary}--`.length;
 }
 

@@ -61,8 +61,7 @@ export function documentStateOf({ errorCount, job, state }: ScheduledJob): JobSt
 /** The `info` of a job: its counters, or the reason of its crash. */
 export function infoOf(job: ScheduledJob): object {
   const isCrashing = documentStateOf(job) === 'crashing';
-  if (isCrashing && job.lastFault !== undefined)
-    return { error: `${job.lastFault.error}: ${job.lastFault.reason}` };
+  if (isCrashing && job.lastFault !== undefined) return { error: `${job.lastFault.error}: ${job.lastFault.reason}` };
   return job.job === undefined ? {} : { ...counters(job.job.state), ...refusalsView(job) };
 }
 
@@ -107,12 +106,7 @@ function streamedCounters({ progress: { pending, read, saved, tally, through } }
   };
 }
 
-function streamedEvents({
-  addedAt,
-  progress: { error },
-  startedAt,
-  updatedAt,
-}: StreamedDatabase): readonly JobEvent[] {
+function streamedEvents({ addedAt, progress: { error }, startedAt, updatedAt }: StreamedDatabase): readonly JobEvent[] {
   const crashed = error === undefined ? [] : [{ kind: 'crashed', at: updatedAt, reason: error } as const];
   return [...crashed, { kind: 'started', at: startedAt }, { kind: 'added', at: addedAt }];
 }

@@ -217,8 +217,7 @@ export class ReplicationJob {
         const isChanged = error instanceof EndpointFault && error.error === 'checkpoint_changed';
         if (isChanged && !this.#isSaving) this.#fail(attempt, error);
       }
-      if (attempt === this.#state.attempt && this.#state.phase.kind === 'running')
-        this.#checkTargetLater(attempt);
+      if (attempt === this.#state.attempt && this.#state.phase.kind === 'running') this.#checkTargetLater(attempt);
     });
   }
 
@@ -226,11 +225,7 @@ export class ReplicationJob {
   async #verifyFilter(signal: AbortSignal): Promise<void> {
     const { source } = this.#openEnds;
     if ((await this.#options.checkpointIds(source, signal)).id === this.#checkpointId) return;
-    throw new EndpointFault(
-      'transient',
-      'checkpoint_changed',
-      `the filter in ${source.shownName} has changed`,
-    );
+    throw new EndpointFault('transient', 'checkpoint_changed', `the filter in ${source.shownName} has changed`);
   }
 
   /** While this job writes a checkpoint, the changed one must not count as another replicator's. */
@@ -331,8 +326,7 @@ export class ReplicationJob {
     signal.throwIfAborted();
     await checkpoints.target.writeCheckpoint(checkpointId, checkpoint, signal);
     // A database that is replicated into itself has only one checkpoint.
-    if (source.identity !== target.identity)
-      await checkpoints.source.writeCheckpoint(checkpointId, checkpoint, signal);
+    if (source.identity !== target.identity) await checkpoints.source.writeCheckpoint(checkpointId, checkpoint, signal);
     return { kind: 'checkpoint_written' };
   }
 

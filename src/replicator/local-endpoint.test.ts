@@ -44,15 +44,8 @@ async function* bytes(text: string): AsyncIterable<Uint8Array> {
 }
 
 /** An attachment with the content `text`, as a source announces it. */
-async function attachment(
-  name: string,
-  text: string,
-  before?: () => Promise<void>,
-): Promise<TransferAttachment> {
-  const { digest, length } = await (await databases.create(`of-${name}-${text}`)).storeBlob(
-    bytes(text),
-    1_000,
-  );
+async function attachment(name: string, text: string, before?: () => Promise<void>): Promise<TransferAttachment> {
+  const { digest, length } = await (await databases.create(`of-${name}-${text}`)).storeBlob(bytes(text), 1_000);
   const open = async function* () {
     await before?.();
     yield* bytes(text);
@@ -68,8 +61,7 @@ function document(ids: readonly string[], attachments: readonly TransferAttachme
 
 async function contentOf(revision: string, name: string): Promise<string> {
   const [leaf] = target.readOpenRevisions('x', [revision]);
-  const stub =
-    leaf?.kind === 'found' ? leaf.document.attachments.find((one) => one.name === name) : undefined;
+  const stub = leaf?.kind === 'found' ? leaf.document.attachments.find((one) => one.name === name) : undefined;
   const parts: Uint8Array[] = [];
   for await (const part of target.readBlob(stub!.blob)) parts.push(part);
   return Buffer.concat(parts).toString();

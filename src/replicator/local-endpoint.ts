@@ -5,13 +5,7 @@ import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { functionRequest } from '../database/feed/function-request.ts';
-import type {
-  AttachmentEdit,
-  Author,
-  ChangesFilter,
-  DocumentRevision,
-  ReplicatedRevision,
-} from '../database/model.ts';
+import type { AttachmentEdit, Author, ChangesFilter, DocumentRevision, ReplicatedRevision } from '../database/model.ts';
 import type { DifferenceOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
@@ -193,11 +187,7 @@ function withoutMarks(document: TransferDocument): TransferDocument {
 }
 
 /** The revisions that a replica does not have. */
-export function missingHere(
-  database: Database,
-  wanted: WantedRevisions,
-  options?: DifferenceOptions,
-): WantedRevisions {
+export function missingHere(database: Database, wanted: WantedRevisions, options?: DifferenceOptions): WantedRevisions {
   const differences = database.revisionsDifference(wanted, options);
   return new Map([...differences].map(([id, { missing }]) => [id, missing]));
 }

@@ -26,11 +26,9 @@ export function movedDatabase(database: URL, { followed, location, path }: Redir
   const { hostname, origin, pathname, protocol } = new URL(location, asked);
   if (hostname !== database.hostname)
     throw refused(`to another host: name ${origin} in the replication, if you trust it`);
-  if (protocol !== 'https:' && protocol !== database.protocol)
-    throw refused(`to ${origin}, which has no TLS`);
+  if (protocol !== 'https:' && protocol !== database.protocol) throw refused(`to ${origin}, which has no TLS`);
   const [below = ''] = path.split('?');
-  if (!pathname.endsWith(below))
-    throw refused(`${below} to ${pathname}, which is no such path of a database`);
+  if (!pathname.endsWith(below)) throw refused(`${below} to ${pathname}, which is no such path of a database`);
   return new URL(`${origin}${pathname.slice(0, pathname.length - below.length)}`);
 }
 

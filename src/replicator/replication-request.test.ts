@@ -33,12 +33,9 @@ describe('an end', () => {
     expect(() => remote(`http://${user}:p@x/db`)).toThrow('percent-encoded');
   });
 
-  test.each(['Content-Length', 'connection', 'Transfer-Encoding', 'a b', ''])(
-    'may not set the header %j',
-    (name) => {
-      expect(() => remote({ url: 'http://x/db', headers: { [name]: '1' } })).toThrow('cannot be sent');
-    },
-  );
+  test.each(['Content-Length', 'connection', 'Transfer-Encoding', 'a b', ''])('may not set the header %j', (name) => {
+    expect(() => remote({ url: 'http://x/db', headers: { [name]: '1' } })).toThrow('cannot be sent');
+  });
 });
 
 describe('the id of a replication', () => {

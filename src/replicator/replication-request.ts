@@ -58,12 +58,7 @@ export const replicationDefaults = {
 
 const documentIdsMax = 100_000;
 /** Headers that belong to the connection, so a request may not set them. */
-const refusedHeaders: ReadonlySet<string> = new Set([
-  'connection',
-  'content-length',
-  'transfer-encoding',
-  'upgrade',
-]);
+const refusedHeaders: ReadonlySet<string> = new Set(['connection', 'content-length', 'transfer-encoding', 'upgrade']);
 
 /** @throws TercetError `bad_request`, which names the wrong member */
 export function parseReplicationRequest(value: unknown): ReplicationRequest {
@@ -151,8 +146,7 @@ export function replicationIdOf(
       documentIds,
       selector: selector === undefined ? undefined : canonicalJson(selector, limits.jsonDepthMax),
       filter: filter?.name,
-      filterParameters:
-        filter === undefined ? undefined : canonicalJson(filter.parameters, limits.jsonDepthMax),
+      filterParameters: filter === undefined ? undefined : canonicalJson(filter.parameters, limits.jsonDepthMax),
       winningRevisionsOnly: winningRevisionsOnly === true,
     },
     digest,
@@ -174,11 +168,7 @@ function parseEnd(value: unknown, name: 'source' | 'target'): EndSpec {
   }
   if (!/^https?:\/\//i.test(value.url))
     throw failure('bad_request', `The \`url\` of \`${name}\` must be an http(s) URL.`);
-  return parseRemote(
-    value.url,
-    { ...parseHeaders(value.headers, name), ...parseAuth(value.auth, name) },
-    name,
-  );
+  return parseRemote(value.url, { ...parseHeaders(value.headers, name), ...parseAuth(value.auth, name) }, name);
 }
 
 function parseLocalName(text: string, name: string): EndSpec {
@@ -195,9 +185,7 @@ function parseRemote(text: string, given: Readonly<Record<string, string>>, name
   const path = url.pathname.replace(/\/+$/, '');
   if (path === '') throw failure('bad_request', `The URL of \`${name}\` names no database.`);
   const headers =
-    url.username === ''
-      ? given
-      : { ...basicAuth(decoded(url.username, name), decoded(url.password, name)), ...given };
+    url.username === '' ? given : { ...basicAuth(decoded(url.username, name), decoded(url.password, name)), ...given };
   return { kind: 'remote', url: `${url.origin}${path}`, headers };
 }
 
@@ -206,11 +194,7 @@ function parseHeaders(value: unknown, name: string): Readonly<Record<string, str
   if (!isJsonObject(value)) throw failure('bad_request', `The \`headers\` of \`${name}\` must be an object.`);
   const headers: [string, string][] = [];
   for (const [header, content] of Object.entries(value)) {
-    if (
-      typeof content !== 'string' ||
-      refusedHeaders.has(header.toLowerCase()) ||
-      !isValidHeader(header, content)
-    ) {
+    if (typeof content !== 'string' || refusedHeaders.has(header.toLowerCase()) || !isValidHeader(header, content)) {
       throw failure('bad_request', `The header ${JSON.stringify(header)} of \`${name}\` cannot be sent.`);
     }
     headers.push([header.toLowerCase(), content]);
@@ -232,10 +216,7 @@ function parseAuth(value: unknown, name: string): Readonly<Record<string, string
   if (value === undefined) return {};
   const basic = isJsonObject(value) ? value.basic : undefined;
   if (!isJsonObject(basic) || typeof basic.username !== 'string' || typeof basic.password !== 'string') {
-    throw failure(
-      'bad_request',
-      `The \`auth\` of \`${name}\` must be {"basic":{"username":…,"password":…}}.`,
-    );
+    throw failure('bad_request', `The \`auth\` of \`${name}\` must be {"basic":{"username":…,"password":…}}.`);
   }
   return basicAuth(basic.username, basic.password);
 }
@@ -255,8 +236,7 @@ function decoded(text: string, name: string): string {
 function parseSelection(value: Readonly<Record<string, unknown>>): ChangesSelection {
   const { doc_ids: documentIds, selector, filter, query_params: parameters } = value;
   const given = [documentIds, selector, filter].filter((one) => one !== undefined && one !== null);
-  if (given.length > 1)
-    throw failure('bad_request', '`doc_ids`, `selector` and `filter` exclude each other.');
+  if (given.length > 1) throw failure('bad_request', '`doc_ids`, `selector` and `filter` exclude each other.');
   const style = { winningRevisionsOnly: flag(value, 'winning_revs_only', false) };
   if (documentIds !== undefined && documentIds !== null) {
     if (!Array.isArray(documentIds) || !documentIds.every((id) => typeof id === 'string')) {

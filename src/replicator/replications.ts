@@ -11,11 +11,7 @@ import type { JobEnd } from './job.ts';
 import { jobView, replicationFigures, type StreamedDatabase, shownEnd, taskView } from './job-views.ts';
 import { nodeIdentity, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
 import { trialMsMax, tryEnds } from './replication-trial.ts';
-import {
-  type DocumentRow,
-  ReplicatorDocuments,
-  type ReplicatorDocumentsOptions,
-} from './replicator-documents.ts';
+import { type DocumentRow, ReplicatorDocuments, type ReplicatorDocumentsOptions } from './replicator-documents.ts';
 import { type Body, dutyOf, nodeNamedBy, replicatorName } from './runners.ts';
 import { type ScheduledJob, Scheduler, type SchedulerOptions } from './scheduler.ts';
 
@@ -85,8 +81,7 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
   const documents = new ReplicatorDocuments({ ...options, scheduler });
   let streamed: Streamed = () => [];
   const shown = () => [...scheduler.jobs(), ...streamed()];
-  const jobsOf = (jobs: readonly (ScheduledJob | StreamedDatabase)[]) =>
-    jobs.map((job) => jobView(job, self));
+  const jobsOf = (jobs: readonly (ScheduledJob | StreamedDatabase)[]) => jobs.map((job) => jobView(job, self));
   const tasksOf = (jobs: readonly (ScheduledJob | StreamedDatabase)[]) =>
     jobs.flatMap((job) => taskView(job, self) ?? []);
   const tryHere = (body: Body) => tryEnds(parseReplicationRequest(body), { ...options, localIdentity });
@@ -100,14 +95,10 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
   const ofOthers = async <List extends keyof Lists>(list: List): Promise<Lists[List][number][]> => {
     // A witness has no documents that would tell it which nodes to ask.
     const withEnded = !databases.has(replicatorName);
-    const nodes = withEnded
-      ? new Set(cluster.status().members.map(({ name }) => name))
-      : documents.otherRunners();
+    const nodes = withEnded ? new Set(cluster.status().members.map(({ name }) => name)) : documents.otherRunners();
     const asked = [...nodes].filter((node) => node !== self && isInTouch(node));
     const ask = (node: string) => tryRequestPeer(transport, node, replicationsMessage, { list, withEnded });
-    return (await Promise.all(asked.map(ask))).flatMap((answer): Lists[List][number][] => [
-      ...(answer?.[list] ?? []),
-    ]);
+    return (await Promise.all(asked.map(ask))).flatMap((answer): Lists[List][number][] => [...(answer?.[list] ?? [])]);
   };
 
   return {
@@ -188,10 +179,7 @@ async function cancel(
   const job = scheduler.find(id) ?? streamed().find((each) => each.id === id);
   if (job === undefined) throw failure('not_found', 'There is no such replication.');
   if (job.origin.kind === 'document') {
-    throw failure(
-      'bad_request',
-      `This replication belongs to the document ${job.origin.id}; delete that instead.`,
-    );
+    throw failure('bad_request', `This replication belongs to the document ${job.origin.id}; delete that instead.`);
   }
   if (job.origin.kind === 'peer')
     throw failure('bad_request', 'This replication keeps the nodes of the cluster equal.');
@@ -199,10 +187,7 @@ async function cancel(
   return { status: 200, body: { ok: true, _local_id: id } };
 }
 
-function oneShotAnswer(
-  { selection }: ReplicationRequest,
-  { outcome, error, report }: JobEnd,
-): ReplicateAnswer {
+function oneShotAnswer({ selection }: ReplicationRequest, { outcome, error, report }: JobEnd): ReplicateAnswer {
   if (outcome.kind === 'completed') {
     const entry = report?.history[0];
     const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq;

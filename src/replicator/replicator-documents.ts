@@ -27,15 +27,7 @@ import {
   type ReplicationRequest,
   tryParseRequest,
 } from './replication-request.ts';
-import {
-  type Body,
-  type Duty,
-  dutyOf,
-  nodeNamedBy,
-  type RunnersContext,
-  replicatorName,
-  whyNotAt,
-} from './runners.ts';
+import { type Body, type Duty, dutyOf, nodeNamedBy, type RunnersContext, replicatorName, whyNotAt } from './runners.ts';
 import type { Scheduler } from './scheduler.ts';
 
 const stateMembers = [
@@ -140,9 +132,7 @@ export class ReplicatorDocuments {
   }
 
   #whyStranded({ duty, ended, named }: Followed): string | undefined {
-    return duty !== 'none' || ended !== undefined || named === undefined
-      ? undefined
-      : whyNotAt(named, this.#options);
+    return duty !== 'none' || ended !== undefined || named === undefined ? undefined : whyNotAt(named, this.#options);
   }
 
   #later(work: () => void): void {
@@ -260,10 +250,7 @@ export class ReplicatorDocuments {
       const jobId = scheduler.jobIdOf(request);
       const other = scheduler.find(jobId);
       if (other?.origin.kind === 'document')
-        throw failure(
-          'conflict',
-          `The same replication is already asked for by the document ${other.origin.id}.`,
-        );
+        throw failure('conflict', `The same replication is already asked for by the document ${other.origin.id}.`);
       // A document takes the place of an equal request. Otherwise it would fail for good when its duty passes to this node.
       await scheduler.remove(jobId);
       scheduler.add(request, { kind: 'document', id }, (end) => {
@@ -340,8 +327,7 @@ export class ReplicatorDocuments {
 }
 
 function endOf({ error, outcome, report }: JobEnd): End {
-  if (outcome.kind === 'failed')
-    return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
+  if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
   const entry = report?.history[0];
   const stats = entry && {
     revisions_checked: entry.missing_checked,

@@ -153,8 +153,7 @@ export class Scheduler {
     this.#jobs.delete(id);
     job.cancelRetry?.();
     const { job: running } = job;
-    if (running === undefined)
-      job.onEnd({ outcome: { kind: 'stopped' }, error: undefined, report: undefined });
+    if (running === undefined) job.onEnd({ outcome: { kind: 'stopped' }, error: undefined, report: undefined });
     running?.stop();
     await running?.ended;
     this.#evaluate();

@@ -18,8 +18,7 @@ async function openShared(): Promise<Databases> {
 
 /** The nodes share one set of databases, in which each sees only its own renamed one. */
 function startNode(databases: Databases, self: string, own: Partial<StoredReplicationsContext> = {}) {
-  const follow: Databases['follow'] = (listener) =>
-    databases.follow((name) => name.endsWith(self) && listener(name));
+  const follow: Databases['follow'] = (listener) => databases.follow((name) => name.endsWith(self) && listener(name));
   const node = new StoredReplications({
     self,
     databases: new Proxy(databases, {
@@ -63,40 +62,36 @@ test('each stored replication arrives once and a deleted one stays away, whereve
   const fates = fc.array(fc.constantFrom('written', 'lost', 'unanswered', 'deleted by a user'), {
     maxLength: 12,
   });
-  const law = fc.asyncProperty(
-    fc.array(ofNode, { minLength: 1, maxLength: 3 }),
-    fates,
-    async (stored, drawn) => {
-      const databases = await openShared();
-      const shared = databases.get('_replicator');
-      const expected = new Set<string>();
-      for (const [at, documents] of stored.entries()) {
-        const own = await databases.create(`replicator-local-n${at}`);
-        for (const [id, target] of Object.entries(documents)) {
-          await write(own, id, { source: 'orders', target });
-          expected.add(`${id} ${target}`);
-        }
+  const law = fc.asyncProperty(fc.array(ofNode, { minLength: 1, maxLength: 3 }), fates, async (stored, drawn) => {
+    const databases = await openShared();
+    const shared = databases.get('_replicator');
+    const expected = new Set<string>();
+    for (const [at, documents] of stored.entries()) {
+      const own = await databases.create(`replicator-local-n${at}`);
+      for (const [id, target] of Object.entries(documents)) {
+        await write(own, id, { source: 'orders', target });
+        expected.add(`${id} ${target}`);
       }
-      const left = [...drawn];
-      const edit: StoredReplicationsContext['edit'] = async (wanted) => {
-        const fate = left.pop() ?? 'written';
-        if (fate === 'lost') throw failure('not_leader');
-        const [outcome] = await shared.edit([wanted]);
-        if (fate === 'written' || outcome?.kind !== 'written') return [outcome!];
-        if (fate === 'deleted by a user') {
-          await shared.edit([{ ...wanted, base: outcome.revision, deleted: true }]);
-          expected.delete(`${wanted.id[0]} ${JSON.parse(Buffer.from(wanted.body).toString()).target}`);
-        }
-        throw failure('write_outcome_unknown');
-      };
-      const nodes = stored.map((_, at) => startNode(databases, `n${at}`, { edit }));
-      await untilMoved(databases);
-      await Promise.all(nodes.map((node) => node.close()));
-      const arrived = (await documentsOf(databases)).map(({ id, target }) => `${String(id)[0]} ${target}`);
-      await databases.close();
-      expect(arrived.toSorted()).toEqual([...expected].toSorted());
-    },
-  );
+    }
+    const left = [...drawn];
+    const edit: StoredReplicationsContext['edit'] = async (wanted) => {
+      const fate = left.pop() ?? 'written';
+      if (fate === 'lost') throw failure('not_leader');
+      const [outcome] = await shared.edit([wanted]);
+      if (fate === 'written' || outcome?.kind !== 'written') return [outcome!];
+      if (fate === 'deleted by a user') {
+        await shared.edit([{ ...wanted, base: outcome.revision, deleted: true }]);
+        expected.delete(`${wanted.id[0]} ${JSON.parse(Buffer.from(wanted.body).toString()).target}`);
+      }
+      throw failure('write_outcome_unknown');
+    };
+    const nodes = stored.map((_, at) => startNode(databases, `n${at}`, { edit }));
+    await untilMoved(databases);
+    await Promise.all(nodes.map((node) => node.close()));
+    const arrived = (await documentsOf(databases)).map(({ id, target }) => `${String(id)[0]} ${target}`);
+    await databases.close();
+    expect(arrived.toSorted()).toEqual([...expected].toSorted());
+  });
   await fc.assert(law, { numRuns: 100 });
 });
 

@@ -75,8 +75,7 @@ function readStubs(
   return Object.entries(stubs).map(([name, stub]) => {
     if (!isJsonObject(stub) || !Number.isSafeInteger(stub.length) || typeof stub.digest !== 'string')
       throw failure('doc_validation', `the source sent a malformed stub of attachment ${name}`);
-    const contentType =
-      typeof stub.content_type === 'string' ? stub.content_type : 'application/octet-stream';
+    const contentType = typeof stub.content_type === 'string' ? stub.content_type : 'application/octet-stream';
     checkContentType(name, contentType);
     const revpos = Number.isSafeInteger(stub.revpos) ? (stub.revpos as number) : 1;
     const length = stub.length as number;
@@ -107,9 +106,7 @@ export function writeTransferDocument(document: TransferDocument, form: Attachme
   members.push(`"_revisions":{"start":${document.path.start},"ids":${JSON.stringify(document.path.ids)}}`);
   if (document.deleted) members.push('"_deleted":true');
   if (document.attachments.length > 0) {
-    const forms = document.attachments.map(
-      (one) => `${JSON.stringify(one.name)}:${JSON.stringify(form(one))}`,
-    );
+    const forms = document.attachments.map((one) => `${JSON.stringify(one.name)}:${JSON.stringify(form(one))}`);
     members.push(`"_attachments":{${forms.join(',')}}`);
   }
   const isEmpty = document.body.byteLength <= 2;
@@ -121,10 +118,7 @@ export function writeTransferDocument(document: TransferDocument, form: Attachme
  * Reads the documents of a reply. Each revision is given once, because with `latest` two requested revisions may have
  * become the same leaf. A document that breaks a rule is refused, and does not stop the others.
  */
-export function readTransferDocuments(
-  values: readonly unknown[],
-  openAttachment: OpenAttachment,
-): FetchedChunk {
+export function readTransferDocuments(values: readonly unknown[], openAttachment: OpenAttachment): FetchedChunk {
   const documents = new Map<string, TransferDocument>();
   const refused: Refusal[] = [];
   for (const value of values) {

@@ -49,10 +49,7 @@ export class WriteTally {
   }
 
   /** Runs work that reads a document's attachments. Returns undefined and records a failure when one cannot be read. */
-  async unlessUnreadable<Result>(
-    document: TransferDocument,
-    work: () => Promise<Result>,
-  ): Promise<Result | undefined> {
+  async unlessUnreadable<Result>(document: TransferDocument, work: () => Promise<Result>): Promise<Result | undefined> {
     try {
       return await work();
     } catch (error) {

@@ -86,12 +86,8 @@ describe('at the start', () => {
 
   test('refuses a certificate that is none, a key that is none, and a key of another certificate', async () => {
     const none = text('none.pem', 'hello\n');
-    await expect(world().open({ ...first, cert: none })).rejects.toThrow(
-      /none\.pem \(--tls-cert\) holds no cert/,
-    );
-    await expect(world().open({ ...first, key: none })).rejects.toThrow(
-      /none\.pem \(--tls-key\) holds no private/,
-    );
+    await expect(world().open({ ...first, cert: none })).rejects.toThrow(/none\.pem \(--tls-cert\) holds no cert/);
+    await expect(world().open({ ...first, key: none })).rejects.toThrow(/none\.pem \(--tls-key\) holds no private/);
     await expect(world().open({ ...first, key: second.key })).rejects.toThrow(
       /second\.key \(--tls-key\) does not belong to the certificate in .*first\.pem/,
     );

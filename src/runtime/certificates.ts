@@ -170,11 +170,7 @@ function areEqual(left: readonly (Buffer | undefined)[], right: readonly (Buffer
 }
 
 /** @throws OptionsError */
-function check(
-  files: CertificateFiles,
-  [cert, key, ca]: readonly (Buffer | undefined)[],
-  nowMs: number,
-): Material {
+function check(files: CertificateFiles, [cert, key, ca]: readonly (Buffer | undefined)[], nowMs: number): Material {
   return {
     shown: cert && key && checkShown(files, { cert: plainPem(cert), key: plainPem(key) }, nowMs),
     trusted: ca && { secureContext: trusting(`${files.ca} (--tls-ca)`, ca), authorities: ca },
@@ -194,10 +190,7 @@ function checkShown(
 ): ShownCertificate {
   const certFile = `${files.cert} (--tls-cert)`;
   const keyFile = `${files.key} (--tls-key)`;
-  const certificate = attempt(
-    `${certFile} holds no certificate in PEM form`,
-    () => new X509Certificate(cert),
-  );
+  const certificate = attempt(`${certFile} holds no certificate in PEM form`, () => new X509Certificate(cert));
   const [from, until] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
   if (nowMs > until)
     throw new OptionsError(`The certificate in ${certFile} has expired on ${certificate.validTo}: renew it.`);
@@ -226,8 +219,7 @@ export function trusting(name: string, ca: Buffer): tls.SecureContext {
       .toString('latin1')
       .match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g) ?? [];
   if (own.length === 0) throw new OptionsError(`${name} holds no certificate in PEM form.`);
-  for (const each of own)
-    attempt(`${name} holds a certificate that cannot be read`, () => new X509Certificate(each));
+  for (const each of own) attempt(`${name} holds a certificate that cannot be read`, () => new X509Certificate(each));
   return tls.createSecureContext({ ca: [...systemAuthorities(), ...own] });
 }
 

@@ -20,9 +20,7 @@ export async function choosePorts(first: number, count: number): Promise<PortCho
   for (let tries = 0; ports.length < count; tries += 1) {
     const wanted = first === 0 ? 0 : first + tries;
     if (wanted > portMax || tries === triesMax) {
-      throw new OptionsError(
-        `Found no ${count} free ports from ${first} on: choose others with --port PORT.`,
-      );
+      throw new OptionsError(`Found no ${count} free ports from ${first} on: choose others with --port PORT.`);
     }
     const port = await tryPort(wanted);
     if (port === undefined) taken.push(wanted);

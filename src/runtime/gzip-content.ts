@@ -14,8 +14,7 @@ export async function* inflated(source: AsyncIterable<Uint8Array>): AsyncGenerat
   const pump = async (): Promise<void> => {
     for await (const chunk of source) {
       if (decoder.destroyed) return;
-      if (!decoder.write(chunk))
-        await new Promise((resolve) => decoder.once('drain', resolve).once('close', resolve));
+      if (!decoder.write(chunk)) await new Promise((resolve) => decoder.once('drain', resolve).once('close', resolve));
     }
     decoder.end();
   };

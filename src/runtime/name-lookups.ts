@@ -25,9 +25,7 @@ type Addresses = readonly LookupAddress[];
 /** Gives at least one address, or rejects. */
 export type Resolver = (name: string, options: LookupOptions) => Promise<Addresses>;
 
-type LastLookup =
-  | { readonly kind: 'found'; readonly addresses: Addresses }
-  | { readonly kind: 'failed_slowly' };
+type LastLookup = { readonly kind: 'found'; readonly addresses: Addresses } | { readonly kind: 'failed_slowly' };
 
 /** Puts the three rules above in front of a resolver. */
 export function sharedResolver(resolve: Resolver, clock: Clock): Resolver {
@@ -84,9 +82,7 @@ export function lookupBy(resolve: Resolver): LookupFunction {
 
 const systemResolver: Resolver = (name, options) =>
   new Promise((resolve, reject) => {
-    dns.lookup(name, { ...options, all: true }, (error, addresses) =>
-      error ? reject(error) : resolve(addresses),
-    );
+    dns.lookup(name, { ...options, all: true }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
   });
 
 /** For every connection to a peer or to the other end of a replication. All nodes of a process share it, as they share the pool. */

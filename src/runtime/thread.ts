@@ -16,10 +16,7 @@ export class ThreadEnded extends Error {
   /** The last sign of life that the thread gave for this question. */
   readonly lastSign: unknown;
 
-  constructor(
-    isTooSlow: boolean,
-    { cause, lastSign }: { readonly cause?: unknown; readonly lastSign?: unknown },
-  ) {
+  constructor(isTooSlow: boolean, { cause, lastSign }: { readonly cause?: unknown; readonly lastSign?: unknown }) {
     super(isTooSlow ? 'the thread took too long and was stopped' : 'the thread ended', { cause });
     this.isTooSlow = isTooSlow;
     this.lastSign = lastSign;
@@ -131,9 +128,7 @@ export class Thread<Question> {
       if (this.#started?.worker === worker) this.#end(false, cause);
     };
     worker.on('error', ended);
-    worker.on('exit', (status) =>
-      ended(status === outOfMemoryStatus ? new Error('out of memory') : undefined),
-    );
+    worker.on('exit', (status) => ended(status === outOfMemoryStatus ? new Error('out of memory') : undefined));
     return worker;
   }
 

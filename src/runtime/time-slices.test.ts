@@ -18,10 +18,10 @@ async function idle(): Promise<void> {
 }
 
 /** Each tenant has so many jobs at once, each with steps of so many milliseconds. */
-const crowds = fc.array(
-  fc.record({ jobs: fc.integer({ min: 1, max: 50 }), stepMs: fc.integer({ min: 1, max: 5 }) }),
-  { minLength: 1, maxLength: 12 },
-);
+const crowds = fc.array(fc.record({ jobs: fc.integer({ min: 1, max: 50 }), stepMs: fc.integer({ min: 1, max: 5 }) }), {
+  minLength: 1,
+  maxLength: 12,
+});
 
 /** Keeps the tenants busy while `watch` runs. Returns the time that each one got. */
 async function whileBusy(

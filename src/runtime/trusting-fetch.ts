@@ -22,14 +22,9 @@ export function trustingFetch(trust: ConnectOptionsSource): typeof fetch {
   };
 }
 
-function send(
-  url: URL,
-  { body, headers, method = 'GET', signal }: RequestInit,
-  connection: object,
-): Promise<Response> {
+function send(url: URL, { body, headers, method = 'GET', signal }: RequestInit, connection: object): Promise<Response> {
   return new Promise((resolve, reject) => {
-    const fail = (cause: unknown) =>
-      reject(signal?.aborted ? signal.reason : new TypeError('fetch failed', { cause }));
+    const fail = (cause: unknown) => reject(signal?.aborted ? signal.reason : new TypeError('fetch failed', { cause }));
     const request = httpsRequest(url, {
       ...connection,
       method,
@@ -40,8 +35,7 @@ function send(
     request.once('response', (answer) => {
       const { rawHeaders, statusCode: status = 0 } = answer;
       const names = new Headers();
-      for (let at = 0; at < rawHeaders.length; at += 2)
-        names.append(rawHeaders[at] ?? '', rawHeaders[at + 1] ?? '');
+      for (let at = 0; at < rawHeaders.length; at += 2) names.append(rawHeaders[at] ?? '', rawHeaders[at + 1] ?? '');
       const content = withoutBody.has(status) || method === 'HEAD' ? null : Readable.toWeb(answer);
       if (content === null) answer.resume();
       resolve(new Response(content as ConstructorParameters<typeof Response>[0], { status, headers: names }));

@@ -1,11 +1,7 @@
 import type { Clock } from './ports.ts';
 
 /** The result of the work, or undefined once the time is over. The work goes on. No timer stays behind to keep the process alive. */
-export function within<Result>(
-  clock: Clock,
-  waitMs: number,
-  work: Promise<Result>,
-): Promise<Result | undefined> {
+export function within<Result>(clock: Clock, waitMs: number, work: Promise<Result>): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(waitMs, () => resolve(undefined));
     void work.then(resolve, reject).finally(cancel);
@@ -16,10 +12,7 @@ export function within<Result>(
  * The result of the work, or undefined once the signal aborts. Work that has begun goes on. A part that closes uses this for a
  * request whose response may take longer than a node has for stopping.
  */
-export function unlessAborted<Result>(
-  signal: AbortSignal,
-  work: () => Promise<Result>,
-): Promise<Result | undefined> {
+export function unlessAborted<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return resolve(undefined);
     const giveUp = () => resolve(undefined);
@@ -36,9 +29,7 @@ export async function withTimeout<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const time = new AbortController();
-  const cancel = clock.after(timeoutMs, () =>
-    time.abort(new DOMException('The time is over.', 'TimeoutError')),
-  );
+  const cancel = clock.after(timeoutMs, () => time.abort(new DOMException('The time is over.', 'TimeoutError')));
   try {
     return await work(time.signal);
   } finally {

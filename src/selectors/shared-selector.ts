@@ -104,11 +104,7 @@ export class SharedSelector {
   }
 
   analysis(order: Order, indexes: readonly FieldIndex[]): Promise<Analysis> {
-    return this.#do(
-      'analysis',
-      { order, indexes: indexes.map(outlineOf) },
-      this.#planning(order.sort, indexes),
-    );
+    return this.#do('analysis', { order, indexes: indexes.map(outlineOf) }, this.#planning(order.sort, indexes));
   }
 
   missingIndexes(sort: readonly string[]): Promise<readonly (readonly string[])[]> {

@@ -32,8 +32,7 @@ export function filterWish(filter: string, view: string | undefined): FilterWish
     if (filter.startsWith('_')) throw failure('bad_request', 'unknown builtin filter name');
     return { kind: 'filter', ...namesIn(filter, '`filter` must be of the form `designname/filtername`') };
   }
-  if (view === undefined || view === '')
-    throw failure('bad_request', '`view` filter parameter is not provided.');
+  if (view === undefined || view === '') throw failure('bad_request', '`view` filter parameter is not provided.');
   return { kind: 'view', ...namesIn(view, '`view` must be of the form `designname/viewname`') };
 }
 

@@ -72,11 +72,7 @@ export interface OpenIndex {
    * group
    * @throws TercetError when a reduce function fails
    */
-  groups(
-    query: RowQuery,
-    reduce: IndexReduce,
-    level: number | undefined,
-  ): AsyncIterable<readonly ReducedGroup[]>;
+  groups(query: RowQuery, reduce: IndexReduce, level: number | undefined): AsyncIterable<readonly ReducedGroup[]>;
 }
 
 /** A group of rows in the form for clients. */
@@ -106,19 +102,11 @@ export interface IndexReduce {
 
 export interface Indexes {
   /** @throws TercetError `compilation_error`, or the reason why the index cannot be built */
-  open(
-    database: Database,
-    definition: IndexDefinition,
-    update: IndexUpdate,
-    use?: IndexUse,
-  ): Promise<OpenIndex>;
+  open(database: Database, definition: IndexDefinition, update: IndexUpdate, use?: IndexUse): Promise<OpenIndex>;
   /** Deletes the indexes of a database that none of these definitions describes. */
   cleanUp(database: Database, used: readonly IndexDefinition[]): Promise<void>;
   /** The state of each of these indexes; undefined when no query has used it yet. */
-  describe(
-    database: Database,
-    definitions: readonly IndexDefinition[],
-  ): Promise<readonly (IndexFigures | undefined)[]>;
+  describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexFigures | undefined)[]>;
   /** The indexes that are being built, for `_active_tasks`. */
   activeTasks(): readonly IndexerTask[];
 }

@@ -163,13 +163,7 @@ export interface DocumentHooks {
 }
 
 export interface ActiveTask {
-  readonly type:
-    | 'replication'
-    | 'database_compaction'
-    | 'indexer'
-    | 'anti_entropy'
-    | 'replica_fill'
-    | 'switch';
+  readonly type: 'replication' | 'database_compaction' | 'indexer' | 'anti_entropy' | 'replica_fill' | 'switch';
   readonly [member: string]: unknown;
 }
 
@@ -181,10 +175,7 @@ export interface Replications {
    * Handles POST /_replicate, with the parsed JSON as `request`. A one-shot replication resolves at its end; a
    * continuous one and a cancellation resolve at once.
    */
-  replicate(
-    request: unknown,
-    principal: Principal,
-  ): Promise<{ readonly status: 200 | 202; readonly body: object }>;
+  replicate(request: unknown, principal: Principal): Promise<{ readonly status: 200 | 202; readonly body: object }>;
   /** Opens both ends at the node that would run this document of `_replicator`. @throws TercetError `bad_request`, `service_unavailable` */
   trial?(document: JsonObject): Promise<object>;
   jobs(): Listed<object>;
@@ -456,11 +447,7 @@ export interface ClusterServices extends LeaderServices {
    * one any more.
    * @throws TercetError `not_found`, `bad_request`, `precondition_failed` while the old owner is a member of the cluster
    */
-  replaceOwner(
-    name: string,
-    replacement: OwnerReplacement,
-    confirmRemoved: () => Promise<void>,
-  ): Promise<void>;
+  replaceOwner(name: string, replacement: OwnerReplacement, confirmRemoved: () => Promise<void>): Promise<void>;
   /**
    * Makes this node the leader; HTTP sends the request to the node that it names. The result tells the operator what was
    * done, what may be lost, and which nodes are fenced. With `dryRun` nothing is done, and the result says what would

@@ -13,11 +13,7 @@ export interface Sessions {
    * @param wait `for_holders`: also while no node in touch has the data
    * @returns marks that stand for the same data from now on; undefined: the data is not here
    */
-  reach(
-    database: Database,
-    mark: Mark,
-    wait: 'for_holders' | 'briefly',
-  ): Promise<readonly Mark[] | undefined>;
+  reach(database: Database, mark: Mark, wait: 'for_holders' | 'briefly'): Promise<readonly Mark[] | undefined>;
   /** Waits briefly, like `reach`, and tells where the data of the mark is then. */
   locate(database: Database, mark: Mark): Promise<Whereabouts>;
   /** Compares a leaderless replica with the others soon if marks name its feed, so that their session can go on without it. */
@@ -26,8 +22,5 @@ export interface Sessions {
    * Waits a bounded time for the revisions that other nodes have of these documents.
    * @returns the ids of edits that another node may have made without this one knowing
    */
-  hearOf(
-    database: Database,
-    edits: readonly Pick<DocumentEdit, 'id' | 'base'>[],
-  ): Promise<ReadonlySet<string>>;
+  hearOf(database: Database, edits: readonly Pick<DocumentEdit, 'id' | 'base'>[]): Promise<ReadonlySet<string>>;
 }

@@ -55,10 +55,7 @@ export interface RightChanges {
   /** Takes a name out of all shared databases. */
   leaveAll(name: string, by: Person): Promise<void>;
   /** Replaces the `_security` of any database, between its other changes. `next` checks the right, and gives undefined for no change. */
-  changeSecurity(
-    database: Database,
-    next: (latest: SecurityObject) => SecurityObject | undefined,
-  ): Promise<void>;
+  changeSecurity(database: Database, next: (latest: SecurityObject) => SecurityObject | undefined): Promise<void>;
 }
 
 export interface SharingServices {

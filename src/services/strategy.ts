@@ -24,8 +24,6 @@ export interface Strategy {
 }
 
 /** Where the writes of each strategy's databases go. Undefined: directly into the store. */
-export type WriteRoutes = Readonly<
-  Record<StrategyName, (...opened: Parameters<RouteWrites>) => Writes | undefined>
->;
+export type WriteRoutes = Readonly<Record<StrategyName, (...opened: Parameters<RouteWrites>) => Writes | undefined>>;
 
 export type Strategies = Readonly<Record<StrategyName, Strategy>>;

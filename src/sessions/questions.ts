@@ -53,10 +53,7 @@ const idsWithLeaves = json.array(json.tuple(json.string, json.strings));
 
 /** The marks all stand for the same data. */
 export const sessionMarksMessage = declareRequest('sessionMarks', declarationOf(json.array(mark), holding));
-export const sessionLeavesMessage = declareRequest(
-  'sessionLeaves',
-  declarationOf(json.strings, idsWithLeaves),
-);
+export const sessionLeavesMessage = declareRequest('sessionLeaves', declarationOf(json.strings, idsWithLeaves));
 
 export class Questions {
   readonly #context: QuestionsContext;

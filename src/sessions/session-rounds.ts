@@ -61,9 +61,7 @@ export class SessionRounds {
     try {
       for (let spread: number | undefined; spread !== this.#seen.get(database) && !this.#isClosed; ) {
         spread = this.#seen.get(database);
-        await Promise.all(
-          leaderless.reachableOwners(database.name).map((peer) => this.compare(database, peer)),
-        );
+        await Promise.all(leaderless.reachableOwners(database.name).map((peer) => this.compare(database, peer)));
         await pause(clock, spreadMs);
       }
     } finally {

@@ -85,17 +85,14 @@ export class NodeSessions implements Sessions {
 
   async #search(...[database, mark, wait]: Parameters<Sessions['reach']>): Promise<Found> {
     const { databases, leaderless, peers, self } = this.#context;
-    if ((await this.#questions.holdingHere(database, [mark])).kind === 'holds')
-      return { where: 'here', marks: [mark] };
+    if ((await this.#questions.holdingHere(database, [mark])).kind === 'holds') return { where: 'here', marks: [mark] };
     if (leaderless.place(database.name)?.isWhole === false) return { where: 'coming' };
     const inquiry: Inquiry = { open: new Set(), answers: new Map() };
     const { answers } = inquiry;
     for await (const _ of this.#moments(wait === 'briefly' ? writeWaitMs : leaderWaitMs)) {
       // Nothing reaches a replica any more that has a successor.
       if (databases.get(database.name) !== database) break;
-      const holders = [...answers].flatMap(([peer, told]) =>
-        told?.kind === 'holds' ? [{ peer, ...told }] : [],
-      );
+      const holders = [...answers].flatMap(([peer, told]) => (told?.kind === 'holds' ? [{ peer, ...told }] : []));
       if (database.leaderless !== undefined && holders.length > 0)
         return {
           where: 'here',
@@ -105,8 +102,7 @@ export class NodeSessions implements Sessions {
       if ((await this.#questions.holdingHere(database, alike)).kind === 'holds')
         return { where: 'here', marks: [mark] };
       // The replica of the mark exists no more, so no wait would bring anything.
-      if (peers().every((peer) => answers.get(peer)?.kind === 'lacks'))
-        return { where: 'nowhere', marks: [] };
+      if (peers().every((peer) => answers.get(peer)?.kind === 'lacks')) return { where: 'nowhere', marks: [] };
       if (wait === 'briefly' && holders.length === 0 && answers.size >= peers().length) break;
       for (const peer of peers()) this.#inquire(inquiry, peer, database, alike).catch(this.#context.onDefect);
     }
@@ -115,12 +111,7 @@ export class NodeSessions implements Sessions {
     return { where: peers().some(mayHold) ? 'coming' : 'out_of_reach' };
   }
 
-  async #inquire(
-    { answers, open }: Inquiry,
-    peer: string,
-    database: Database,
-    marks: readonly Mark[],
-  ): Promise<void> {
+  async #inquire({ answers, open }: Inquiry, peer: string, database: Database, marks: readonly Mark[]): Promise<void> {
     if (open.has(peer) || answers.get(peer)?.kind === 'holds') return;
     open.add(peer);
     const told = await this.#questions.ask(peer, sessionMarksMessage, database, marks);
@@ -129,20 +120,12 @@ export class NodeSessions implements Sessions {
     open.delete(peer);
   }
 
-  async hearOf(
-    database: Database,
-    edits: readonly Pick<DocumentEdit, 'id' | 'base'>[],
-  ): Promise<ReadonlySet<string>> {
+  async hearOf(database: Database, edits: readonly Pick<DocumentEdit, 'id' | 'base'>[]): Promise<ReadonlySet<string>> {
     const wanted = new Map(edits.map(({ id }) => [id, [] as string[]]));
     const ids = [...wanted.keys()];
     const askForLeaves = async (peer: string) => {
       for (let at = 0; at < ids.length; at += idsAskedMax) {
-        const told = await this.#questions.ask(
-          peer,
-          sessionLeavesMessage,
-          database,
-          ids.slice(at, at + idsAskedMax),
-        );
+        const told = await this.#questions.ask(peer, sessionLeavesMessage, database, ids.slice(at, at + idsAskedMax));
         if (told === undefined) return 'silent';
         for (const [id, leaves] of told) wanted.set(id, wanted.get(id)!.concat(leaves));
       }
@@ -150,8 +133,7 @@ export class NodeSessions implements Sessions {
     };
     const peers = await Promise.all(this.#context.peers().map(askForLeaves));
     // A base that no node knows was never made, but a silent node may know it.
-    if (peers.includes('silent'))
-      for (const { base, id } of edits) if (base !== undefined) wanted.get(id)!.push(base);
+    if (peers.includes('silent')) for (const { base, id } of edits) if (base !== undefined) wanted.get(id)!.push(base);
     for await (const _ of this.#moments(writeWaitMs)) {
       const lacking = database.revisionsDifference(wanted);
       for (const id of wanted.keys()) if (!lacking.has(id)) wanted.delete(id);

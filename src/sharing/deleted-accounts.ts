@@ -65,8 +65,6 @@ export function deletionOf(
   name: string,
   { databases, signsInOtherwise }: Pick<DeletedAccountsContext, 'databases' | 'signsInOtherwise'>,
 ): string | undefined {
-  const [account] = databases.has('_users')
-    ? databases.get('_users').allDocumentsByIds([userIdPrefix + name])
-    : [];
+  const [account] = databases.has('_users') ? databases.get('_users').allDocumentsByIds([userIdPrefix + name]) : [];
   return account?.deleted === true && !signsInOtherwise(name) ? account.revision : undefined;
 }

@@ -26,16 +26,7 @@ import type { JsonObject } from '../services/services.ts';
 import type { Invitation, Person, Right, RightChanges } from '../services/sharing.ts';
 import { makerOf, parseSharedName, type SharedName, sha256 } from './names.ts';
 import { replacementsIn } from './replacements.ts';
-import {
-  changed,
-  departed,
-  invited,
-  joined,
-  knownInvitations,
-  madeBy,
-  requireManager,
-  withdrawn,
-} from './rights.ts';
+import { changed, departed, invited, joined, knownInvitations, madeBy, requireManager, withdrawn } from './rights.ts';
 import type { SharedIndex } from './shared-index.ts';
 import type { Template, Templates } from './templates.ts';
 
@@ -74,10 +65,7 @@ export class LeaderChanges implements RightChanges {
     const { cluster, databases, index, replicationOf } = this.#context;
     const [parsed, maker] = [parseSharedName(name), by.name];
     if (maker === undefined || parsed?.maker !== makerOf(maker))
-      throw failure(
-        'forbidden',
-        "A new database needs the digest of your own name behind its template's name.",
-      );
+      throw failure('forbidden', "A new database needs the digest of your own name behind its template's name.");
     this.#count(by);
     const create = async () => {
       this.#requireAccount(by);
@@ -165,8 +153,7 @@ export class LeaderChanges implements RightChanges {
     const { cluster, databases, index } = this.#context;
     return this.#asPerson(person, async () => {
       await cluster.log.barrier();
-      if (!index.knowsAll)
-        throw failure('service_unavailable', 'The leader cannot read all shared databases now.');
+      if (!index.knowsAll) throw failure('service_unavailable', 'The leader cannot read all shared databases now.');
       for (const name of index.naming(person)) {
         await this.#onLatest(name, async () => {
           if (!isDue() || index.templateOf(name) === undefined) return;
@@ -224,8 +211,7 @@ export class LeaderChanges implements RightChanges {
 
   /** The node that has checked the password may not have heard of the deletion yet. */
   #requireAccount({ name }: Person): void {
-    if (name !== undefined && this.#context.isDeleted(name))
-      throw failure('unauthorized', 'This account was deleted.');
+    if (name !== undefined && this.#context.isDeleted(name)) throw failure('unauthorized', 'This account was deleted.');
   }
 
   #requireShared(name: string, security: SecurityObject, by: Person): void {
@@ -304,8 +290,5 @@ function beingRestored(): TercetError {
 }
 
 function notShared(code: 'bad_request' | 'forbidden'): TercetError {
-  return failure(
-    code,
-    'This database was not created from a template, so it has no managers and no invitations.',
-  );
+  return failure(code, 'This database was not created from a template, so it has no managers and no invitations.');
 }

@@ -14,8 +14,7 @@ export const replacementsId = '_local/tercet-replacing';
 
 /** The rights of each database that is being replaced. An admin may have written anything here, so other forms name nobody. */
 export function replacementsIn(databases: Databases): ReadonlyMap<string, SecurityObject> {
-  const noted =
-    databases.has(templatesDatabase) && databases.get(templatesDatabase).readLocal(replacementsId);
+  const noted = databases.has(templatesDatabase) && databases.get(templatesDatabase).readLocal(replacementsId);
   const replaced: object = noted ? Object(JSON.parse(Buffer.from(noted.body).toString()).databases) : {};
   return new Map(
     Object.entries(replaced).map(([name, value]) => {

@@ -8,16 +8,7 @@ import type { SecurityObject } from '../database/model.ts';
 import { decodeSettings, defaultSettings, encodeSettings } from '../database/settings.ts';
 import { TercetError } from '../errors/errors.ts';
 import { type GivenRight, givenRights, type Person } from '../services/sharing.ts';
-import {
-  changed,
-  departed,
-  invited,
-  joined,
-  knownInvitations,
-  madeBy,
-  openInvitations,
-  withdrawn,
-} from './rights.ts';
+import { changed, departed, invited, joined, knownInvitations, madeBy, openInvitations, withdrawn } from './rights.ts';
 
 const people = ['anna', 'ben', 'auth:7f3a|x', '__proto__'];
 const personOf = (name: string): Person => ({ name, roles: [], isAdmin: name === 'root' });
@@ -149,8 +140,7 @@ function next(security: SecurityObject, step: Step, nowMs: number): SecurityObje
   }
 }
 
-const stored = (security: SecurityObject) =>
-  decodeSettings(encodeSettings({ ...defaultSettings, security })).security;
+const stored = (security: SecurityObject) => decodeSettings(encodeSettings({ ...defaultSettings, security })).security;
 
 test('any requests give the answers, rights and invitations of the model, and never a public database', () => {
   const seen = new Set<string>();
@@ -179,9 +169,7 @@ test('any requests give the answers, rights and invitations of the model, and ne
         isPublic: false,
         listed: model.rights,
         atTheGate: people.map((each) => model.rights.get(each) ?? 'none'),
-        invitations: [...model.invitations].map(([id, { endMs, right, uses }]) =>
-          invitationOf(id, right, uses, endMs),
-        ),
+        invitations: [...model.invitations].map(([id, { endMs, right, uses }]) => invitationOf(id, right, uses, endMs)),
       });
     }
   });

@@ -20,13 +20,7 @@ import { limits } from '../config/config.ts';
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 import { adminsOnly } from '../database/settings.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
-import {
-  type GivenRight,
-  givenRights,
-  type Invitation,
-  type Person,
-  type Right,
-} from '../services/sharing.ts';
+import { type GivenRight, givenRights, type Invitation, type Person, type Right } from '../services/sharing.ts';
 
 /** Invariant 5. One removal can end all open invitations, and must not push out all that ended before. */
 const endedMax = 2 * limits.sharedInvitationsMax;
@@ -41,8 +35,7 @@ export function madeBy(maker: string): SecurityObject {
 }
 
 export function requireManager(security: SecurityObject, by: Person): void {
-  if (!includes(rightOf(by, security), 'manage'))
-    throw failure('forbidden', 'You do not manage this database.');
+  if (!includes(rightOf(by, security), 'manage')) throw failure('forbidden', 'You do not manage this database.');
 }
 
 // --- invitations
@@ -60,12 +53,7 @@ export function openInvitations(security: SecurityObject, nowMs: number): readon
   return knownInvitations(security).filter(({ expires, uses }) => uses > 0 && Date.parse(expires) > nowMs);
 }
 
-export function invited(
-  security: SecurityObject,
-  by: Person,
-  invitation: Invitation,
-  nowMs: number,
-): SecurityObject {
+export function invited(security: SecurityObject, by: Person, invitation: Invitation, nowMs: number): SecurityObject {
   requireManager(security, by);
   if (knownInvitations(security).some(({ id }) => id === invitation.id)) return security;
   const open = openInvitations(security, nowMs);
@@ -89,9 +77,7 @@ export function joined(security: SecurityObject, by: Person, id: string, nowMs: 
   requireRoomFor(security, by.name);
   const after = withRight(security, by.name, used.right);
   if (used.uses <= 1) return ending(after, (each) => each === used);
-  const left = knownInvitations(after).map((each) =>
-    each === used ? { ...each, uses: each.uses - 1 } : each,
-  );
+  const left = knownInvitations(after).map((each) => (each === used ? { ...each, uses: each.uses - 1 } : each));
   return { ...after, tercet_invitations: left };
 }
 
@@ -125,10 +111,7 @@ export function changed(
   if (hasManagers(security)) requireRoomFor(security, name);
   const after = withRight(security, name, right);
   if (!by.isAdmin && before === 'manage' && !isManaged(after))
-    throw failure(
-      'conflict',
-      'The last manager cannot leave. Make somebody else a manager, or delete the database.',
-    );
+    throw failure('conflict', 'The last manager cannot leave. Make somebody else a manager, or delete the database.');
   const endsInvitations = includes(before, right) && (!isByChoice || includes(before, 'manage'));
   return endsInvitations ? withoutInvitations(after) : after;
 }
@@ -185,14 +168,12 @@ function requireRoomFor(security: SecurityObject, name: string): void {
   const people = rightsIn(security, 'names');
   if (people.has(name)) return;
   requireFitName(name);
-  if (people.size >= limits.sharedPeopleMax)
-    throw beyond('sharedPeopleMax', 'people. Use a role for a larger group');
+  if (people.size >= limits.sharedPeopleMax) throw beyond('sharedPeopleMax', 'people. Use a role for a larger group');
 }
 
 /** Clients take `.` and `..` out of a path, so no manager could remove a person with such a name. */
 function requireFitName(name: string): void {
-  if (name === '.' || name === '..')
-    throw failure('forbidden', `Nobody can take part under the name "${name}".`);
+  if (name === '.' || name === '..') throw failure('forbidden', `Nobody can take part under the name "${name}".`);
   if (Buffer.byteLength(name) > limits.sharedNameBytesMax)
     throw beyond('sharedNameBytesMax', "bytes in a person's name");
 }

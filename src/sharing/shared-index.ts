@@ -47,8 +47,7 @@ export class SharedIndex {
   databasesOf(person: NameAndRoles): readonly ListedDatabase[] {
     const found = new Map<string, Right>();
     for (const key of keysOf(person))
-      for (const [name, right] of this.#rights.get(key) ?? [])
-        found.set(name, highest(right, found.get(name)));
+      for (const [name, right] of this.#rights.get(key) ?? []) found.set(name, highest(right, found.get(name)));
     return [...found.keys()]
       .sort()
       .map((name) => ({ name, template: this.templateOf(name)!, right: found.get(name)! }));
@@ -125,10 +124,7 @@ export class SharedIndex {
 }
 
 function keysOf({ name, roles }: NameAndRoles): readonly Key[] {
-  return [
-    ...(name === undefined ? [] : [`name:${name}` as const]),
-    ...roles.map((role) => `role:${role}` as const),
-  ];
+  return [...(name === undefined ? [] : [`name:${name}` as const]), ...roles.map((role) => `role:${role}` as const)];
 }
 
 function keyedRights(security: SecurityObject | undefined): ReadonlyMap<Key, Right> {

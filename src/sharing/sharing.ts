@@ -6,13 +6,7 @@ import type { Database } from '../database/database.ts';
 import { templatesDatabase } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { DocumentHooks } from '../services/services.ts';
-import type {
-  Invitation,
-  ListedDatabase,
-  NameAndRoles,
-  Person,
-  SharingServices,
-} from '../services/sharing.ts';
+import type { Invitation, ListedDatabase, NameAndRoles, Person, SharingServices } from '../services/sharing.ts';
 import { DeletedAccounts, type DeletedAccountsContext, deletionOf } from './deleted-accounts.ts';
 import { LeaderChanges, type LeaderChangesContext } from './leader-changes.ts';
 import { isTemplateName, makerOf, parseSharedName, userTemplate } from './names.ts';
@@ -72,9 +66,7 @@ export class Sharing implements SharingServices {
     const template = database
       .split('-', 32)
       .map((_, at, words) => words.slice(0, at + 1).join('-'))
-      .findLast(
-        (name) => isTemplateName(name) && name !== userTemplate && this.#template(name) !== undefined,
-      );
+      .findLast((name) => isTemplateName(name) && name !== userTemplate && this.#template(name) !== undefined);
     return template && `${template}-${makerOf(maker)}-`;
   }
 
@@ -113,9 +105,7 @@ export class Sharing implements SharingServices {
   /** The size of a shared database. Undefined for other databases, and when there is no size. */
   bytesMax(database: string): number | undefined {
     const name = this.templateOf(database);
-    return name === undefined
-      ? undefined
-      : (this.#readable(name)?.bytesMax ?? templateDefaults.bytesMax) || undefined;
+    return name === undefined ? undefined : (this.#readable(name)?.bytesMax ?? templateDefaults.bytesMax) || undefined;
   }
 
   /** The size that a template gives to the databases of users. 0: any size. Undefined: no template says. */

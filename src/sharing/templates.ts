@@ -60,14 +60,10 @@ function parseTemplate(document: JsonObject): Omit<Template, 'design'> {
     );
   const known = name === userTemplate ? ofEveryTemplate : [...ofEveryTemplate, ...ofCreation];
   const unknown = Object.keys(document).find((member) => !member.startsWith('_') && !known.includes(member));
-  if (unknown !== undefined)
-    throw failure('bad_request', unknownNameText('field of this template', unknown, known));
+  if (unknown !== undefined) throw failure('bad_request', unknownNameText('field of this template', unknown, known));
   const { creators, replication = {} } = document;
   if (!isJsonObject(replication)) throw failure('bad_request', '`replication` must be a JSON object.');
-  if (
-    creators !== undefined &&
-    !(Array.isArray(creators) && creators.every((role) => typeof role === 'string'))
-  )
+  if (creators !== undefined && !(Array.isArray(creators) && creators.every((role) => typeof role === 'string')))
     throw failure('bad_request', '`creators` must be a list of roles.');
   const databasesMax = countIn(document, 'databases_max') ?? templateDefaults.databasesMax;
   return { replication, bytesMax: countIn(document, 'bytes_max'), databasesMax, creators };
@@ -75,8 +71,7 @@ function parseTemplate(document: JsonObject): Omit<Template, 'design'> {
 
 function countIn(document: JsonObject, name: string): number | undefined {
   const value = document[name];
-  if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0))
-    return value;
+  if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0)) return value;
   throw failure('bad_request', `\`${name}\` must be a whole number, 0 or more.`);
 }
 
@@ -124,7 +119,6 @@ function readTemplate(database: Database, name: string): Template | undefined {
   const bytes = renderDocument(outcome.document);
   const text = Buffer.from(bytes).toString();
   const document: JsonObject = JSON.parse(text);
-  const design =
-    document.validate_doc_update === undefined ? undefined : { id, digest: digest128(bytes), text };
+  const design = document.validate_doc_update === undefined ? undefined : { id, digest: digest128(bytes), text };
   return { ...parseTemplate(document), design };
 }

@@ -23,9 +23,7 @@ describe('A request of which something is logged', () => {
     };
     // A full entry lies between the two writes of `x`, so the second one is checked once the first one is applied.
     const others = Array.from({ length: 256 }, (_, n) => edit(`doc-${n}`, {}));
-    await expect(ledger.edit([edit('x', { n: 1 }), ...others, edit('x', { n: 2 })])).rejects.toMatchObject(
-      unknown,
-    );
+    await expect(ledger.edit([edit('x', { n: 1 }), ...others, edit('x', { n: 2 })])).rejects.toMatchObject(unknown);
   });
 
   it('is unknown, too, where nobody confirms what is refused of it', async () => {
@@ -111,8 +109,7 @@ describe('A revision that is known already', () => {
     expect(log.entries).toHaveLength(before);
     await insert('sync');
     const { answer } = log;
-    log.answer = (entry, rule) =>
-      ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
+    log.answer = (entry, rule) => ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
     await expect(insert('sync')).rejects.toMatchObject(unknown);
   });
 });

@@ -20,8 +20,7 @@ import { bringBack } from './recovery/bringing-back.ts';
 import { RecoveredArrivals } from './recovery/recovered-arrivals.ts';
 import { type Late, type LateAnswer, lateWritesMessage } from './recovery/recovery-codec.ts';
 
-export interface SingleLeaderContext
-  extends Pick<LogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
+export interface SingleLeaderContext extends Pick<LogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
   readonly cluster: Cluster;
   readonly replicated: UsedLog;
 }

@@ -21,10 +21,7 @@ const ofNode: Readonly<Record<string, string>> = {
 };
 
 export function changedOnDisk(key: Uint8Array): TercetError {
-  return failure(
-    'damaged_data',
-    `The value that the disk returns for ${whatIsAt(key)} is not what was written.`,
-  );
+  return failure('damaged_data', `The value that the disk returns for ${whatIsAt(key)} is not what was written.`);
 }
 
 /** Describes a value for operators, for example `the document "a"`. */

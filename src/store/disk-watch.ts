@@ -29,8 +29,7 @@ export class DiskWatch {
     return new Promise((resolve, reject) => {
       const timer = setInterval(() => {
         this.#silentMs += beatMs;
-        if (this.#silentMs === diskSilentMsMax)
-          this.#report(`the disk has not answered ${forLong(diskSilentMsMax)}`);
+        if (this.#silentMs === diskSilentMsMax) this.#report(`the disk has not answered ${forLong(diskSilentMsMax)}`);
         if (this.#silentMs >= patienceMs) resolve('silent');
       }, beatMs);
       const answered = (): void => {

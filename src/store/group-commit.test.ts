@@ -79,9 +79,7 @@ test('idle waits for all that was called', async () => {
   const { ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1, write });
   const ended: string[] = [];
-  const commits = [group.commit([put(1)]), group.commit([put(2)])].map((one) =>
-    one.then(() => ended.push('commit')),
-  );
+  const commits = [group.commit([put(1)]), group.commit([put(2)])].map((one) => one.then(() => ended.push('commit')));
   const idle = group.idle().then(() => ended.push('idle'));
   for (const index of [0, 1]) {
     await turn();

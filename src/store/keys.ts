@@ -358,9 +358,7 @@ export function numberOf(key: Uint8Array): number {
 }
 
 /** Bucket and id of a key that an earlier build wrote under the kind bucketIds; undefined for a present one. */
-export function earlierBucketId(
-  key: Uint8Array,
-): { readonly bucket: number; readonly id: string } | undefined {
+export function earlierBucketId(key: Uint8Array): { readonly bucket: number; readonly id: string } | undefined {
   if (key[PREFIX_BYTES + 2] === NO_UTF8) return undefined;
   const bucket = (key[PREFIX_BYTES]! << 8) | key[PREFIX_BYTES + 1]!;
   return { bucket, id: decoder.decode(key.subarray(PREFIX_BYTES + 2)) };
@@ -411,8 +409,7 @@ export function writeU48(bytes: Uint8Array, at: number, value: number): void {
 
 export function readU48(bytes: Uint8Array, at: number): number {
   const high = (bytes[at]! << 8) | bytes[at + 1]!;
-  const low =
-    ((bytes[at + 2]! << 24) | (bytes[at + 3]! << 16) | (bytes[at + 4]! << 8) | bytes[at + 5]!) >>> 0;
+  const low = ((bytes[at + 2]! << 24) | (bytes[at + 3]! << 16) | (bytes[at + 4]! << 8) | bytes[at + 5]!) >>> 0;
   // V8 stores a product with such a factor as a float, and treats objects with floats as another shape than objects
   // with integers. So small numbers avoid the multiplication.
   return high === 0 ? low : high * 0x1_0000_0000 + low;

@@ -152,8 +152,7 @@ class Inspector implements Inspection {
       return undefined;
     }
     const name = (await readFile(join(storePath, 'CURRENT'), 'latin1')).trimEnd();
-    if (!/^MANIFEST-\d+$/.test(name))
-      throw damagedError(storePath, 'the file CURRENT does not name a MANIFEST');
+    if (!/^MANIFEST-\d+$/.test(name)) throw damagedError(storePath, 'the file CURRENT does not name a MANIFEST');
     if (!this.#names.includes(name)) throw damagedError(storePath, `the file ${name} is missing`);
     const bytes = await readFile(join(storePath, name));
     this.#note(name, mendLog(bytes));
@@ -203,10 +202,7 @@ class Inspector implements Inspection {
         }
         if (previous !== undefined && number !== previous + 1n) {
           const gap = `commits ${previous + 1n} to ${number - 1n}`;
-          throw damagedError(
-            storePath,
-            `${gap} are missing from the end of ${previousName} or the start of ${name}`,
-          );
+          throw damagedError(storePath, `${gap} are missing from the end of ${previousName} or the start of ${name}`);
         }
         previous = number;
         previousName = name;
@@ -269,10 +265,7 @@ function isWholeBatch(data: Uint8Array, hasSeals: boolean): boolean {
 }
 
 /** Reads a length and that many bytes. */
-function textAt(
-  data: Uint8Array,
-  start: number,
-): { readonly bytes: Uint8Array; readonly end: number } | undefined {
+function textAt(data: Uint8Array, start: number): { readonly bytes: Uint8Array; readonly end: number } | undefined {
   const length = varintAt(data, start);
   const end = length && length.end + length.value;
   if (length === undefined || end === undefined || end > data.length) return undefined;

@@ -88,8 +88,7 @@ export function mendLog(bytes: Uint8Array): readonly ChangedByte[] {
 
 function changedByteAt(bytes: Uint8Array, start: number, blockEnd: number): ChangedByte | undefined {
   const end = start + headerBytes + (bytes[start + 4]! | (bytes[start + 5]! << 8));
-  const found =
-    end <= blockEnd ? findChangedByte(bytes, { from: start + 6, to: end, crcAt: start }) : undefined;
+  const found = end <= blockEnd ? findChangedByte(bytes, { from: start + 6, to: end, crcAt: start }) : undefined;
   if (found !== undefined) return found;
   // No checksum covers the length. But only with the right length do the bytes match their checksum.
   for (const at of [start + 4, start + 5]) {

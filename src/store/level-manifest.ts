@@ -18,8 +18,7 @@ export interface Manifest {
 /** Undefined when the bytes are no manifest. */
 export function readManifest(bytes: Uint8Array): Manifest | undefined {
   const records = readLog(bytes);
-  if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined))
-    return undefined;
+  if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
   const tables = new Map<number, number>();
   let firstLogNumber = 0;
   for (const { data } of records) {

@@ -53,10 +53,7 @@ export const levelTuning = {
  * Opens the database, and creates it when the directory is empty.
  * @throws DataDirectoryError
  */
-export async function openLevel(
-  storePath: string,
-  options: { readonly writeBufferBytes: number },
-): Promise<Level> {
+export async function openLevel(storePath: string, options: { readonly writeBufferBytes: number }): Promise<Level> {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(storePath, {
     keyEncoding: 'view',
     valueEncoding: 'view',

@@ -82,8 +82,7 @@ describe('a power cut', () => {
         await writeFile(await fileNamed(/\.log$/, copy), torn);
 
         const recovered = await openLevelStore(copy, options);
-        for (let number = 1; number <= acknowledged; number += 1)
-          expect(partsFound(recovered, number)).toBe(2);
+        for (let number = 1; number <= acknowledged; number += 1) expect(partsFound(recovered, number)).toBe(2);
         expect(partsFound(recovered, acknowledged + 1)).not.toBe(1);
         await recovered.commit(batchOf(20));
         await recovered.close();
@@ -153,8 +152,7 @@ describe('damage', () => {
     });
     await fc.assert(
       fc.asyncProperty(damage, async ({ change: by, name, share }) => {
-        for (const [file, text] of files)
-          await writeFile(join(directory, 'data', 'level', file), text, 'latin1');
+        for (const [file, text] of files) await writeFile(join(directory, 'data', 'level', file), text, 'latin1');
         await change(join(directory, 'data', 'level', name), (bytes) => {
           bytes[Math.floor(bytes.length * share)]! ^= by;
           return bytes;
@@ -222,13 +220,10 @@ describe('damage', () => {
     await expectDamaged(/\d+\.ldb is damaged at byte \d+/);
   });
 
-  test.each([0.001, 0.2, 0.4])(
-    'in the middle of the log (at %f of it) is reported, not skipped',
-    async (share) => {
-      await change(await fileNamed(/\.log$/), flipAt(share));
-      await expectDamaged(/\d+\.log is damaged at byte \d+/);
-    },
-  );
+  test.each([0.001, 0.2, 0.4])('in the middle of the log (at %f of it) is reported, not skipped', async (share) => {
+    await change(await fileNamed(/\.log$/), flipAt(share));
+    await expectDamaged(/\d+\.log is damaged at byte \d+/);
+  });
 
   test('that lost a log is reported', async () => {
     await unlink(await fileNamed(/\.log$/));

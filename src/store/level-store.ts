@@ -51,15 +51,7 @@ import { GroupCommit } from './group-commit.ts';
 import { keyName } from './keys.ts';
 import { KnownKeys } from './known-keys.ts';
 import { cutLog, type Inspection, inspectLevel, mend } from './level-inspection.ts';
-import {
-  damagedError,
-  isInUse,
-  type Level,
-  levelTuning,
-  openLevel,
-  storedIn,
-  type View,
-} from './level-open.ts';
+import { damagedError, isInUse, type Level, levelTuning, openLevel, storedIn, type View } from './level-open.ts';
 import { LevelScans, type Pair } from './level-scans.ts';
 import { isLong, type Put } from './long-values.ts';
 import {
@@ -498,8 +490,7 @@ class LevelStoreOn implements LevelStore {
 
   async #scansEnded(): Promise<void> {
     const deadline = performance.now() + scanEndMsMax;
-    while (this.#scansRunning > 0 && performance.now() < deadline && !this.#stop.signal.aborted)
-      await sleep(10);
+    while (this.#scansRunning > 0 && performance.now() < deadline && !this.#stop.signal.aborted) await sleep(10);
   }
 
   async *#chunks(
@@ -599,10 +590,7 @@ function didNotHappen({ cause, detail }: ReadOnly): TercetError {
 }
 
 function reopening(): TercetError {
-  return failure(
-    'service_unavailable',
-    'The store is being reopened after a disk failure; try again in a moment.',
-  );
+  return failure('service_unavailable', 'The store is being reopened after a disk failure; try again in a moment.');
 }
 
 function messageOf(error: unknown): string {
@@ -623,12 +611,7 @@ function stretchFrom(level: Level, border: Border): Promise<Stretch | undefined>
 type Batch = ReturnType<Level['batch']>;
 
 /** Returns a promise only for batches with long values. */
-function putAll(
-  batch: Batch,
-  operations: readonly Operation[],
-  border: Border,
-  from = 0,
-): Promise<void> | undefined {
+function putAll(batch: Batch, operations: readonly Operation[], border: Border, from = 0): Promise<void> | undefined {
   for (let at = from; at < operations.length; at += 1) {
     const operation = operations[at]!;
     const { key } = operation;

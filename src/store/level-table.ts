@@ -241,10 +241,7 @@ function pairsIn(
   return pairs;
 }
 
-function handleIn(
-  bytes: Uint8Array,
-  at: number,
-): { readonly handle: Handle; readonly end: number } | undefined {
+function handleIn(bytes: Uint8Array, at: number): { readonly handle: Handle; readonly end: number } | undefined {
   const offset = varintAt(bytes, at);
   const size = offset && varintAt(bytes, offset.end);
   return offset && size && { handle: { offset: offset.value, size: size.value }, end: size.end };
@@ -279,8 +276,7 @@ function filterHash(key: Uint8Array): number {
     hash ^= hash >>> 16;
   }
   if (at === key.length) return hash;
-  for (let index = key.length - 1; index >= at; index -= 1)
-    hash = (hash + (key[index]! << (8 * (index - at)))) | 0;
+  for (let index = key.length - 1; index >= at; index -= 1) hash = (hash + (key[index]! << (8 * (index - at)))) | 0;
   hash = Math.imul(hash, factor);
   return hash ^ (hash >>> 24);
 }

@@ -160,11 +160,7 @@ class MemoryStoreOn implements MemoryStore {
     }
   }
 
-  async *#chunks(
-    snapshot: SortedEntries,
-    range: KeyRange,
-    options: ScanOptions,
-  ): AsyncGenerator<readonly Entry[]> {
+  async *#chunks(snapshot: SortedEntries, range: KeyRange, options: ScanOptions): AsyncGenerator<readonly Entry[]> {
     const { limit = Number.POSITIVE_INFINITY, chunkBytes = chunkBytesDefault, keysOnly = false } = options;
     let chunk: Entry[] = [];
     let bytes = 0;

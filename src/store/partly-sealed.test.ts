@@ -34,8 +34,7 @@ function stored(count: number): Entry[] {
 async function contents(store: Store): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for await (const entries of store.scan(everything)) {
-    for (const { key, value } of entries)
-      found.set(Buffer.from(key).toString(), Buffer.from(value).toString());
+    for (const { key, value } of entries) found.set(Buffer.from(key).toString(), Buffer.from(value).toString());
   }
   return found;
 }
@@ -51,9 +50,7 @@ async function upgraded(): Promise<void> {
 test('reads, scans and writes are right at every moment of the upgrade, and after it was stopped anywhere', async () => {
   const count = 9_000;
   await writeFormat1(directory, stored(count));
-  const expected = new Map(
-    stored(count).map(({ key, value }) => [key.toString(), Buffer.from(value).toString()]),
-  );
+  const expected = new Map(stored(count).map(({ key, value }) => [key.toString(), Buffer.from(value).toString()]));
   let isDone = false;
   for (let round = 0; !isDone; round += 1) {
     const store = await openLevelStore(directory, options);

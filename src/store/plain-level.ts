@@ -44,8 +44,7 @@ export function failureOfLevel(error: unknown): LevelFailure | undefined {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error && 'code' in cause) || !failureCodes.has(cause.code)) return undefined;
   const told = systemCodeInWords(cause.message);
-  const refused = (reason: string) =>
-    ({ kind: 'refused', error: failure('service_unavailable', reason) }) as const;
+  const refused = (reason: string) => ({ kind: 'refused', error: failure('service_unavailable', reason) }) as const;
   if (told === 'ENOSPC') return refused('The disk has no room for the index.');
   if (cause.code === 'LEVEL_LOCKED') return refused('Another process has the indexes open.');
   // The message names files of the server, which clients should not read.

@@ -54,8 +54,7 @@ export async function sealedInTurns(key: Uint8Array, pieces: readonly Uint8Array
 export function unsealed(key: Uint8Array, stored: Uint8Array): Uint8Array | undefined {
   const length = stored.length - sealBytes;
   if (length < 0) return undefined;
-  const seal =
-    stored[length]! | (stored[length + 1]! << 8) | (stored[length + 2]! << 16) | (stored[length + 3]! << 24);
+  const seal = stored[length]! | (stored[length + 1]! << 8) | (stored[length + 2]! << 16) | (stored[length + 3]! << 24);
   return crcOf(key, stored, length) === seal ? stored.subarray(0, length) : undefined;
 }
 
@@ -74,8 +73,7 @@ function continued(start: number, bytes: Uint8Array, length: number): number {
   let at = 0;
   for (const end = length - 3; at < end; at += 4) {
     crc ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
-    crc =
-      table3[crc & 0xff]! ^ table2[(crc >>> 8) & 0xff]! ^ table1[(crc >>> 16) & 0xff]! ^ table0[crc >>> 24]!;
+    crc = table3[crc & 0xff]! ^ table2[(crc >>> 8) & 0xff]! ^ table1[(crc >>> 16) & 0xff]! ^ table0[crc >>> 24]!;
   }
   for (; at < length; at += 1) crc = (crc >>> 8) ^ table0[(crc ^ bytes[at]!) & 0xff]!;
   return crc;

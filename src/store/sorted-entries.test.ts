@@ -16,9 +16,7 @@ function keyOf(number: number): Uint8Array {
 }
 
 test('keys are ordered by their bytes, and a prefix comes first', () => {
-  const ordered = [[0], [0, 0], [0, 255], [1], [127], [128], [255], [255, 0]].map((bytes) =>
-    Uint8Array.from(bytes),
-  );
+  const ordered = [[0], [0, 0], [0, 255], [1], [127], [128], [255], [255, 0]].map((bytes) => Uint8Array.from(bytes));
   expect([...ordered].reverse().sort(compareKeys)).toEqual(ordered);
 });
 

@@ -49,10 +49,7 @@ export class Recorder {
       this.#end(recording, 'ended');
       this.#kept.delete(id);
     };
-    const timers = [
-      clock.after(listeningMs, () => this.#end(recording, 'ended')),
-      clock.after(keptMs, forget),
-    ];
+    const timers = [clock.after(listeningMs, () => this.#end(recording, 'ended')), clock.after(keptMs, forget)];
     if (this.#kept.size === recordingsMax) this.#kept.values().next().value?.forget();
     this.#kept.set(id, { recording, forget });
     if (this.#listening.add(recording).size === 1) {
@@ -69,9 +66,7 @@ export class Recorder {
   readonly watchPersist: WatchPersist = (group, batch, settled) => {
     if (this.#listening.size === 0) return settled;
     return (error) => {
-      const writes = once(() =>
-        batch.flatMap((each) => ('entries' in each ? inEntries(group, each.entries) : [])),
-      );
+      const writes = once(() => batch.flatMap((each) => ('entries' in each ? inEntries(group, each.entries) : [])));
       if (error === undefined) this.#show((recording, at) => recording.seePersistedLog(at, writes()));
       settled(error);
     };
@@ -80,9 +75,7 @@ export class Recorder {
   readonly #onFrame = (frame: TappedFrame): void => {
     const { peer, way } = frame;
     const contents = once(() => contentsOf(frame));
-    this.#show((recording, at) =>
-      recording.seeFrame({ at, peer, way, bytes: bytesIn(frame.bytes) }, contents()),
-    );
+    this.#show((recording, at) => recording.seeFrame({ at, peer, way, bytes: bytesIn(frame.bytes) }, contents()));
   };
 
   /** This runs in the path of every write, so an error ends only the recording. */

@@ -50,17 +50,12 @@ export class Recording {
 
   seeFrame({ at, bytes, peer, way }: Passing, { progress, writes }: Contents): void {
     for (const { kind, place, write } of this.#own(writes))
-      this.note(
-        at,
-        { kind: way, peer, message: { kind, bytes, ...(place && { epoch: place.term }) } },
-        write,
-      );
+      this.note(at, { kind: way, peer, message: { kind, bytes, ...(place && { epoch: place.term }) } }, write);
     if (progress === undefined || way === 'lost') return;
     const { group, index, kind, term } = progress;
     for (const [write, place] of this.#logged) {
       // Every later frame repeats the progress. A leader of another term may have another entry at that place.
-      if (place.told.has(kind + peer) || place.group !== group || place.term !== term || place.index > index)
-        continue;
+      if (place.told.has(kind + peer) || place.group !== group || place.term !== term || place.index > index) continue;
       place.told.add(kind + peer);
       this.note(at, { kind: way, peer, message: { kind, bytes, epoch: term } }, write);
     }
@@ -84,9 +79,7 @@ export class Recording {
   #own<Some extends Write>(writes: readonly Some[]): readonly Some[] {
     const replication = this.#databases.replication(this.#subject.database);
     const names = [replication.reference, 'identity' in replication && replication.identity];
-    const own = writes.filter(
-      ({ database, id }) => id === this.#subject.document && names.includes(database),
-    );
+    const own = writes.filter(({ database, id }) => id === this.#subject.document && names.includes(database));
     for (const { madeBy, place, write } of own) {
       if (madeBy !== undefined && madeBy !== write) this.#made.set(madeBy, write);
       if (place && !this.#logged.has(write)) this.#logged.set(write, { ...place, told: new Set() });

@@ -96,8 +96,7 @@ export class NodeTraces implements Traces {
       const { now } = await this.#ask(peer, question);
       if (now === undefined) break;
       const uncertainty = Math.ceil((this.#recorder.now() - askedAt) / 2);
-      if (best === null || uncertainty < best.uncertainty)
-        best = { ahead: now - askedAt - uncertainty, uncertainty };
+      if (best === null || uncertainty < best.uncertainty) best = { ahead: now - askedAt - uncertainty, uncertainty };
       if (this.#recorder.now() > deadline) break;
     }
     return best;

@@ -53,9 +53,7 @@ export function createProviderTokens(
     hasAdmin: admins.size > 0,
     hasSignUp: signUpByOption === true,
   });
-  return checked.length === 0
-    ? undefined
-    : new ProviderTokens(checked, { clock, log, fetch: trustingFetch(trust) });
+  return checked.length === 0 ? undefined : new ProviderTokens(checked, { clock, log, fetch: trustingFetch(trust) });
 }
 
 export function createNodeAccess(
@@ -133,8 +131,7 @@ function readUser(
 ): DocumentRevision | undefined {
   if (!databases.has('_users')) {
     const why = cluster.hasDocuments() ? undefined : 'is a witness, which keeps no users';
-    const reason =
-      cluster.status().kind === undefined ? 'has no part in its cluster yet, and none of its users' : why;
+    const reason = cluster.status().kind === undefined ? 'has no part in its cluster yet, and none of its users' : why;
     if (reason === undefined) return undefined;
     throw failure(
       'service_unavailable',

@@ -18,9 +18,7 @@ const fixed = {
 } as const;
 
 /** Opens the databases, too. The caller closes them. */
-export async function openBareCluster(
-  options: BareOptions,
-): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
+export async function openBareCluster(options: BareOptions): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
   const context = { ...fixed, ...options, groups: new NodeGroups(options.transport, options.inbox) };
   const parts = new Parts();
   const replicated = parts.add(new ReplicatedLog('cluster', context));

@@ -29,11 +29,7 @@ interface Disk {
 }
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */
-export async function identify(
-  settings: NodeSettings,
-  disk: Disk,
-  trust: ConnectOptionsSource,
-): Promise<NodeIdentity> {
+export async function identify(settings: NodeSettings, disk: Disk, trust: ConnectOptionsSource): Promise<NodeIdentity> {
   if (!settings.isInMemory) await followAdminMarker(settings);
   const diskUuid = disk.store.identity;
   const askPeer = (url: string) => askPeerUuid(url, { clock: disk.clock, trust });
@@ -47,10 +43,7 @@ export async function identify(
   return identity;
 }
 
-export function createDatabases(
-  { clock, log, random, self, store }: Disk,
-  functions?: NodeFunctions,
-): Databases {
+export function createDatabases({ clock, log, random, self, store }: Disk, functions?: NodeFunctions): Databases {
   return new Databases({
     store,
     node: self,
@@ -74,11 +67,7 @@ export async function loadDatabases(databases: Databases, routes: WriteRoutes): 
 }
 
 /** Notes where the data directory is, as soon as there are peers: a copy of it is dangerous only to them. */
-export function followPlace(
-  { dataDirectory }: NodeSettings,
-  addresses: Addresses,
-  onDefect: (error: unknown) => void,
-) {
+export function followPlace({ dataDirectory }: NodeSettings, addresses: Addresses, onDefect: (error: unknown) => void) {
   const note = () => {
     if (addresses.peers().length === 0) return;
     stop();

@@ -67,8 +67,7 @@ function guard(database: Database) {
 
 /** Answers are made of the stored bytes without a look at them, so even a line end in a body would break an answer. */
 function withCleanBody(edit: DocumentEdit): DocumentEdit {
-  const refusal = (fault: string) =>
-    failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
+  const refusal = (fault: string) => failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
   if (!(edit.body instanceof Uint8Array)) throw refusal('must be a Uint8Array.');
   if (isNestedDeeper(edit.body, settableDepthMax)) throw refusal('is nested too deeply.');
   try {
@@ -85,10 +84,7 @@ function withCleanBody(edit: DocumentEdit): DocumentEdit {
   }
 }
 
-function withMembers<Engine extends object, Own extends Partial<Engine>>(
-  engine: Engine,
-  own: Own,
-): Own & Engine {
+function withMembers<Engine extends object, Own extends Partial<Engine>>(engine: Engine, own: Own): Own & Engine {
   return new Proxy(engine, {
     get(_, key) {
       const member: unknown = Reflect.get(Object.hasOwn(own, key) ? own : engine, key);

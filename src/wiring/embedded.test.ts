@@ -44,23 +44,20 @@ it.each([
   expect((await answer.text()).trim()).toBe(`{"_id":"a","_rev":${answer.headers.get('etag')}${members}}`);
 });
 
-it.each([
-  '[]',
-  '{"n":',
-  '{"_deleted":true}',
-  `{"n":${'['.repeat(5_000)}${']'.repeat(5_000)}}`,
-  '{"n":"\xff"}',
-])('refuses the bad body %#, and stores no edit beside it', async (body) => {
-  const { databases } = await openAlone();
-  const notes = await databases.create('notes');
-  expect(databases.get('notes')).toBe(notes);
-  const edits = [edit, { ...edit, id: 'b', body: Buffer.from(body, 'latin1') }];
-  await expect(notes.edit(edits)).rejects.toMatchObject({
-    code: 'bad_request',
-    reason: expect.stringContaining('"b"'),
-  });
-  expect(notes.read('a')).toEqual({ kind: 'missing' });
-});
+it.each(['[]', '{"n":', '{"_deleted":true}', `{"n":${'['.repeat(5_000)}${']'.repeat(5_000)}}`, '{"n":"\xff"}'])(
+  'refuses the bad body %#, and stores no edit beside it',
+  async (body) => {
+    const { databases } = await openAlone();
+    const notes = await databases.create('notes');
+    expect(databases.get('notes')).toBe(notes);
+    const edits = [edit, { ...edit, id: 'b', body: Buffer.from(body, 'latin1') }];
+    await expect(notes.edit(edits)).rejects.toMatchObject({
+      code: 'bad_request',
+      reason: expect.stringContaining('"b"'),
+    });
+    expect(notes.read('a')).toEqual({ kind: 'missing' });
+  },
+);
 
 it('a closed node refuses reads and edits, and does not say that the database is gone', async () => {
   const { close, databases } = await openAlone();

@@ -28,10 +28,7 @@ interface AppContext extends Network {
 export function createNodeApp(
   settings: NodeSettings,
   context: AppContext,
-  parts: Omit<
-    WatchedServices,
-    'clock' | 'random' | 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'
-  >,
+  parts: Omit<WatchedServices, 'clock' | 'random' | 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
 ): App {
   const { addresses, certificates, clusterUuid, log, refusals, store, transport, written } = context;
   const cors = corsSettings(settings.corsOrigins);

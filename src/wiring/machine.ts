@@ -70,8 +70,7 @@ export function portOn({ network }: Machine, app: App): Pick<App, 'listen' | 'cl
 
 async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Log): Promise<NodeStore> {
   // A commit takes a turn of the event loop, so that a loop of writes lets timers run.
-  if (isInMemory)
-    return Object.assign(createMemoryStore({ sync: () => nextTurn() }), { identity: randomUUID() });
+  if (isInMemory) return Object.assign(createMemoryStore({ sync: () => nextTurn() }), { identity: randomUUID() });
   return openLevelStore(dataDirectory, {
     createdBy: version,
     onDamage: (damage) => logDamage(log, damage),

@@ -57,9 +57,7 @@ export async function openNetwork(
 ): Promise<Network> {
   const { name, secret: peerSecret = openSecret(settings) } = settings;
   const peerHeaders: Network['peerHeaders'] = (request) =>
-    peerSecret === undefined
-      ? {}
-      : { [peerProofHeader]: provePeer(peerSecret, name, request, ports.clock.now()) };
+    peerSecret === undefined ? {} : { [peerProofHeader]: provePeer(peerSecret, name, request, ports.clock.now()) };
   const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, trust });
   const wiretap = { listener: undefined };
   const means = {
@@ -100,9 +98,7 @@ async function openAddresses(
 ): Promise<Addresses> {
   const { name, advertise, join, listen: address, peers } = settings;
   const asked =
-    join === undefined
-      ? undefined
-      : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), asker));
+    join === undefined ? undefined : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), asker));
   if (asked !== undefined && !settings.isInMemory) await rememberLearned(settings, identity, asked);
   const learned = asked ?? identity.learned ?? [];
   if (join !== undefined && learned.length === 0) {
@@ -112,8 +108,7 @@ async function openAddresses(
   }
   const isKnown = address.port !== 0 && !isWildcard(address.host);
   const url =
-    advertise ??
-    (isKnown ? `${schemeOf(settings.tls)}://${shownHost(address.host)}:${address.port}` : undefined);
+    advertise ?? (isKnown ? `${schemeOf(settings.tls)}://${shownHost(address.host)}:${address.port}` : undefined);
   return new Addresses({ self: name, url, fixed: peers, learned });
 }
 

@@ -23,10 +23,7 @@ test('a node that was taken in anew, as its disk had lost something, leads the c
   const { store } = directory;
   const { founders } = (await readGroup({ store, group: clusterGroup }))!.record;
   const copy = { store, uuid: createDirectory().uuid };
-  await writeRecord(
-    { store, group: clusterGroup },
-    { founders, isJoining: false, disk: diskOf(founders[0]!) },
-  );
+  await writeRecord({ store, group: clusterGroup }, { founders, isJoining: false, disk: diskOf(founders[0]!) });
   await separate({
     clock: systemClock,
     random: systemRandom,

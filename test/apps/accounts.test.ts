@@ -15,8 +15,7 @@ test('memos of `notes` and of the own database stay in sight, and the next perso
   await stage.admin.database('notes').put({ _id: 'common', text: 'For all' });
   await stage.admin.database('userdb-616e6e61').put({ _id: 'private-memo~1', text: 'Gift for Ben' });
   const page = await stage.visit('memo');
-  const titles = () =>
-    expect.poll(async () => (await page.getByRole('link').locator('strong').allInnerTexts()).sort());
+  const titles = () => expect.poll(async () => (await page.getByRole('link').locator('strong').allInnerTexts()).sort());
   const write = async (text: string) => {
     await press(page, 'New memo');
     await editorOf(page).getByText('Title').waitFor();
@@ -53,8 +52,7 @@ test('memos of `notes` and of the own database stay in sight, and the next perso
 }, 60_000);
 
 test('a reader sees who wrote each side of a conflict, and the app settles nothing in the name of the reader', async () => {
-  const validate_doc_update =
-    "function (_, __, { name }) { if (name === 'ben') throw { forbidden: 'No.' }; }";
+  const validate_doc_update = "function (_, __, { name }) { if (name === 'ben') throw { forbidden: 'No.' }; }";
   const rules = await stage.request('PUT', '/notes/_design/reader', { validate_doc_update });
   onTestFinished(async () => {
     await stage.request('DELETE', `/notes/_design/reader?rev=${(rules as { rev: string }).rev}`);
@@ -113,9 +111,7 @@ test.each([
     await setOffline(page, false);
     await page.getByRole('alert').getByText('not accepted: Only parents write here.').waitFor();
     await page.reload();
-    await expect
-      .poll(() => page.getByLabel('Your version, to copy').inputValue())
-      .toBe('Bed at eight or ten');
+    await expect.poll(() => page.getByLabel('Your version, to copy').inputValue()).toBe('Bed at eight or ten');
     await page.getByText('You may only read this.').waitFor();
     await page.getByText('Not synced').waitFor();
     await page.getByRole('article').getByText('Bed at eight', { exact: true }).waitFor();

@@ -17,8 +17,7 @@ export const fieldOf = (page: Page, label: string) =>
 export async function fillIn(page: Page, values: Readonly<Record<string, string>>): Promise<void> {
   for (const [label, value] of Object.entries(values)) {
     const field = fieldOf(page, label);
-    if ((await field.evaluate(({ tagName }) => tagName)) === 'SELECT')
-      await field.selectOption({ label: value });
+    if ((await field.evaluate(({ tagName }) => tagName)) === 'SELECT') await field.selectOption({ label: value });
     else await field.fill(value);
   }
 }

@@ -44,12 +44,7 @@ test('a series made on a phone in Seoul is changed there and in New York, offlin
   await expect.poll(() => listed(anna, 'Choir')).toEqual(['Choir 6:00 – 7:00 AM']);
   expect(await inspect(anna, 'calendar/month')).toEqual([]);
 
-  await Promise.all([
-    press(anna, 'List'),
-    press(mina, '목록'),
-    setOffline(anna, true),
-    setOffline(mina, true),
-  ]);
+  await Promise.all([press(anna, 'List'), press(mina, '목록'), setOffline(anna, true), setOffline(mina, true)]);
   expect(await listed(anna, 'New Year')).toHaveLength(1);
   await rowsOf(anna, 'Choir').nth(1).click();
   await finish(anna, 'Save', { Place: 'Church' });
@@ -112,9 +107,7 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   const lines =
     'BEGIN:VCALENDAR BEGIN:VEVENT UID:a/1 SUMMARY:<b>Dentist DTSTART:20270112T150000Z DURATION:PT1H BEGIN:VALARM TRIGGER:-PT10M END:VALARM END:VEVENT END:VCALENDAR';
   const choose = (text: string) =>
-    page
-      .locator('[type=file]')
-      .setInputFiles({ name: 'a.ics', mimeType: 'text/calendar', buffer: Buffer.from(text) });
+    page.locator('[type=file]').setInputFiles({ name: 'a.ics', mimeType: 'text/calendar', buffer: Buffer.from(text) });
   await page.getByText('Synced', { exact: true }).waitFor();
   const notifications = await watchNotifications(page);
   await press(page, 'Settings');
@@ -135,9 +128,7 @@ test('an imported event comes once, reminds, can be dragged, and goes out again'
   await expect.poll(() => stage.everythingIn('calendar')).toContain('2027-01-14T10:00/2027-01-14T11:00');
   await press(page, 'Settings');
   const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Export .ics')]);
-  expect(await readFile(await download.path(), 'utf8')).toContain(
-    'DTSTART;TZID=America/New_York:20270114T100000',
-  );
+  expect(await readFile(await download.path(), 'utf8')).toContain('DTSTART;TZID=America/New_York:20270114T100000');
   await page.getByRole('navigation', { name: 'Other apps' }).getByRole('link', { name: 'Memo' }).click();
   await page.getByRole('heading', { name: 'Memo', exact: true }).waitFor();
 }, 60_000);

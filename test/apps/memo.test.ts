@@ -93,8 +93,7 @@ test('the cursor stays at its word, and a Korean syllable stays whole, while ano
   await compose('책');
   await mina.keyboard.insertText('책');
   await mina.keyboard.type(', ');
-  for (const page of [mina, ben])
-    await expect.poll(() => onScreen(page)).toBe('Jeju\n여행\n1. 준비물: 책, 끝');
+  for (const page of [mina, ben]) await expect.poll(() => onScreen(page)).toBe('Jeju\n여행\n1. 준비물: 책, 끝');
 }, 60_000);
 
 test('a checklist is ticked in another tab offline, and comes back from an earlier version and from the trash', async () => {
@@ -135,10 +134,11 @@ test('a checklist is ticked in another tab offline, and comes back from an earli
 
 test('draws only the first of 5,000 memos, more on the way down, and finds the last', async () => {
   const text = 'Flour, water, salt and time. '.repeat(10);
-  await store(
-    ...Array.from({ length: 5_000 }, (_, at) => ({ _id: `r${at}`, title: `Recipe (${at})`, text })),
-    { _id: 'of another program', text: 'Menu: https://example.com/menu?a=1.', edited: '2027-01-01' },
-  );
+  await store(...Array.from({ length: 5_000 }, (_, at) => ({ _id: `r${at}`, title: `Recipe (${at})`, text })), {
+    _id: 'of another program',
+    text: 'Menu: https://example.com/menu?a=1.',
+    edited: '2027-01-01',
+  });
   const page = await stage.visit('memo');
   const cards = page.getByRole('link');
   await page.getByRole('searchbox').fill('(4999) recipe');

@@ -17,8 +17,7 @@ import { openStage, phone, signUp } from './stage.ts';
 import { press, typeAt } from './typing.ts';
 
 const stage = openStage();
-const nodeList = async () =>
-  (await (await fetch(`${stage.url}/nodes.json`)).json()) as { name: string; url: string }[];
+const nodeList = async () => (await (await fetch(`${stage.url}/nodes.json`)).json()) as { name: string; url: string }[];
 
 test('edits that PouchDB has not sent arrive, and merge with those made meanwhile', async () => {
   await stage.request('PUT', '/notes?strategy=multi-leader&resolver=merge');
@@ -42,9 +41,7 @@ test('edits that PouchDB has not sent arrive, and merge with those made meanwhil
   await notes.put({ ...(await notes.get('changed'))!, colour: 'green' });
   await page.goto(`${stage.url}/memo/`);
   for (const text of ['새 메모', 'on the train', 'untouched']) await page.getByText(text).waitFor();
-  await expect
-    .poll(() => page.evaluate('indexedDB.databases().then(JSON.stringify)'))
-    .not.toContain('_pouch_notes');
+  await expect.poll(() => page.evaluate('indexedDB.databases().then(JSON.stringify)')).not.toContain('_pouch_notes');
   await expect
     .poll(() => notes.get('changed'))
     .toMatchObject({ text: expect.stringContaining('on the train'), colour: 'green' });
@@ -110,9 +107,7 @@ test('a new version reaches a busy app in a browser that caches the old page, an
   await page.goto(`http://127.0.0.1:${port}/calendar/`);
   await page.waitForFunction('navigator.serviceWorker.controller');
   // A Chromium that has just started holds every look for a new version back, until a page has come to rest.
-  await page.evaluate(
-    'navigator.serviceWorker.ready.then((registration) => registration.update()).then(Boolean)',
-  );
+  await page.evaluate('navigator.serviceWorker.ready.then((registration) => registration.update()).then(Boolean)');
   const reload = page.getByRole('button', { name: 'Reload' });
   expect(await reload.isVisible()).toBe(false);
   await page.evaluate(

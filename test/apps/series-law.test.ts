@@ -72,12 +72,9 @@ function allowed(deeds: readonly Deed[], place: number, thing: Thing, isAsked: b
   const single = reaching.filter(({ scope }) => scope === 'this');
   const counted = single.length > 0 ? single : reaching;
   const isContested = (deed: Deed) =>
-    isAsked &&
-    counted.some((other) => other.at === deed.at && other.scope === deed.scope && mayClash(deed, other));
+    isAsked && counted.some((other) => other.at === deed.at && other.scope === deed.scope && mayClash(deed, other));
   const certain = counted.filter((deed) => !isContested(deed));
-  return counted
-    .filter((deed) => !certain.some(({ known }) => known.has(deed)))
-    .map(({ values }) => values[thing]!);
+  return counted.filter((deed) => !certain.some(({ known }) => known.has(deed))).map(({ values }) => values[thing]!);
 }
 
 /** How often an occurrence may take place when nobody is asked. */
@@ -111,10 +108,7 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
   const original = { title: 'Choir', place: 'Church', time: '06:00', day: '0' };
   const when = `${start}T06:00/${start}T07:00`;
   const places = daysOf(repeat, start, [start, '2027-05-31']).slice(0, count);
-  const within = occurrencesWithin(
-    ['2026-11-01', addDays(places.at(-1)!, repeat === 'FREQ=WEEKLY' ? 3 : 60)],
-    'UTC',
-  );
+  const within = occurrencesWithin(['2026-11-01', addDays(places.at(-1)!, repeat === 'FREQ=WEEKLY' ? 3 : 60)], 'UTC');
   const placeOf = (day: string) => {
     const distances = places.map((each) => Math.abs(daysBetween(each, day)));
     return distances.indexOf(Math.min(...distances));
@@ -182,9 +176,7 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
           // "The second Tuesday" and "the first Monday" are not always a day apart.
           for (const thing of things.filter((each) => each !== 'day' || !repeat.includes('2TU'))) {
             const wanted = allowed(deeds, at, thing, sides.length > 1);
-            expect(wanted.length > 0 ? wanted : [original[thing]], `${thing} of ${usualDay}`).toContain(
-              values[thing],
-            );
+            expect(wanted.length > 0 ? wanted : [original[thing]], `${thing} of ${usualDay}`).toContain(values[thing]);
           }
         }
       }
@@ -227,12 +219,7 @@ test('a change that another device has made and replaced at the same occurrence 
     thing: 'title',
     pick: 0,
   });
-  const steps = [
-    title(1, 1, 'following'),
-    title(1, 5, 'following'),
-    title(0, 5, 'following'),
-    title(0, 0, 'all'),
-  ];
+  const steps = [title(1, 1, 'following'), title(1, 5, 'following'), title(0, 5, 'following'), title(0, 0, 'all')];
   expect(play(kinds[0]!, steps)).toBe('asked');
 });
 

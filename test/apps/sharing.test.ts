@@ -11,8 +11,7 @@ import { editorOf, onScreen, press, typeAt } from './typing.ts';
 const stage = openStage();
 
 beforeAll(async () => {
-  for (const name of ['calendar', 'notes', 'wiki'])
-    await stage.request('PUT', `/${name}?strategy=multi-leader`);
+  for (const name of ['calendar', 'notes', 'wiki']) await stage.request('PUT', `/${name}?strategy=multi-leader`);
   await prepareSharing(stage.nodeUrl);
 });
 
@@ -125,10 +124,7 @@ test('a family shares a calendar beside the private ones and the holidays, and w
   };
   await stage.admin.database('calendar').put({ _id: 'holiday', ...holiday });
   await stage.admin.database('wiki').put({ _id: 'page~Home', text: 'For everybody' });
-  const [carl, dana] = await Promise.all([
-    stage.visit('calendar', inNewYork),
-    stage.visit('calendar', inNewYork),
-  ]);
+  const [carl, dana] = await Promise.all([stage.visit('calendar', inNewYork), stage.visit('calendar', inNewYork)]);
   for (const [name, page] of Object.entries({ carl, dana })) {
     await page.getByText('Synced', { exact: true }).waitFor();
     await press(page, 'Sharing');

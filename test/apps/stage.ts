@@ -183,7 +183,5 @@ async function fillInAccount(page: Page, name: string, typed: string): Promise<v
 /** Waits until the app has noticed it. */
 export async function setOffline(page: Page, isOffline: boolean): Promise<void> {
   await page.context().setOffline(isOffline);
-  await page
-    .locator('.status', { hasText: /Offline|오프라인/ })
-    .waitFor({ state: isOffline ? 'visible' : 'hidden' });
+  await page.locator('.status', { hasText: /Offline|오프라인/ }).waitFor({ state: isOffline ? 'visible' : 'hidden' });
 }

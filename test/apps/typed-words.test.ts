@@ -19,8 +19,7 @@ const keyMs = 15;
 const quotaSize = 12_000_000;
 
 /** Closing a tab can take longer than the time between two saves. Without timers, the last words are unsaved for certain. */
-const stopTimers =
-  'for (let id = setTimeout(() => {}); id > 0; id--) clearTimeout(id); setTimeout = () => 1; 0';
+const stopTimers = 'for (let id = setTimeout(() => {}); id > 0; id--) clearTimeout(id); setTimeout = () => 1; 0';
 
 /** Stores ever smaller pieces beside the app's data, until the browser takes no more. */
 const fillQuota = `(async () => {

@@ -10,9 +10,7 @@ const linkIn = (page: Page, name: string) => page.getByRole('article').getByRole
 
 async function store(pages: Record<string, string>): Promise<void> {
   await stage.admin.createDatabase('wiki', { strategy: 'multi-leader', resolver: 'text', ifAbsent: true });
-  await stage.admin
-    .database('wiki')
-    .bulk(Object.entries(pages).map(([name, text]) => ({ _id: `page~${name}`, text })));
+  await stage.admin.database('wiki').bulk(Object.entries(pages).map(([name, text]) => ({ _id: `page~${name}`, text })));
 }
 
 test('links follow a renamed page, and so do the words and the image that another person added offline', async () => {
@@ -64,8 +62,7 @@ test('the words of a page stay words, and only links to the web leave the app', 
   await store({ Odd: `${words} [[a"b|quote]] [plan](Meeting) https://example.com` });
   const page = await stage.visit('wiki', { at: 'Odd' });
   await page.getByRole('article').getByText(words).waitFor();
-  const links =
-    "[...document.querySelectorAll('.text p *')].map((each) => each.getAttribute('href') + each.target)";
+  const links = "[...document.querySelectorAll('.text p *')].map((each) => each.getAttribute('href') + each.target)";
   expect(await page.evaluate(links)).toEqual(['#a%22b', '#Meeting', 'https://example.com_blank']);
 });
 

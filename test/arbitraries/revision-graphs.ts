@@ -1,12 +1,7 @@
 /** Random histories of one document, and what replicas may know of them. */
 
 import fc from 'fast-check';
-import {
-  compareRevisions,
-  generationOf,
-  normalizedParents,
-  revisionOf,
-} from '../../src/document/graph/revision.ts';
+import { compareRevisions, generationOf, normalizedParents, revisionOf } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
   emptyGraph,
@@ -14,11 +9,9 @@ import {
   type RevisionNode,
 } from '../../src/document/graph/revision-graph.ts';
 
-const hexDigest = fc
-  .array(fc.integer({ min: 0, max: 15 }), { minLength: 32, maxLength: 32 })
-  .map((digits) => {
-    return digits.map((digit) => digit.toString(16)).join('');
-  });
+const hexDigest = fc.array(fc.integer({ min: 0, max: 15 }), { minLength: 32, maxLength: 32 }).map((digits) => {
+  return digits.map((digit) => digit.toString(16)).join('');
+});
 const foreignDigest = fc.stringMatching(/^[0-9A-Za-z._-]{1,40}$/);
 const digest = fc.oneof({ weight: 4, arbitrary: hexDigest }, { weight: 1, arbitrary: foreignDigest });
 
@@ -40,8 +33,7 @@ export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNo
     .map((drafts) => {
       const nodes: RevisionNode[] = [];
       for (const draft of drafts) {
-        const picked =
-          nodes.length === 0 ? [] : draft.parents.map((index) => nodes[index % nodes.length]!.revision);
+        const picked = nodes.length === 0 ? [] : draft.parents.map((index) => nodes[index % nodes.length]!.revision);
         const generation = picked.reduce((highest, parent) => Math.max(highest, generationOf(parent)), 0) + 1;
         const sorted = picked.toSorted((a, b) => compareRevisions(b, a));
         const parents = normalizedParents(sorted);

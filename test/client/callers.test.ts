@@ -59,8 +59,7 @@ async function opened(name: string) {
   const line = { asked: [] as string[], failures: 0, losses: 0 };
   const fetch: typeof node.fetch = async (url, init) => {
     line.asked.push(new URL(String(url)).pathname.split('/')[2] ?? '');
-    if (line.failures-- > 0)
-      return new Response('{}', { status: 503, headers: { 'tercet-write': 'did_not_happen' } });
+    if (line.failures-- > 0) return new Response('{}', { status: 503, headers: { 'tercet-write': 'did_not_happen' } });
     const answer = await node.fetch(url, init);
     if (line.losses-- > 0) throw new TypeError('lost');
     return answer;
@@ -180,9 +179,7 @@ it('waits for news on one connection for each token, and moves a feed whose toke
     [...lines]
       .filter(({ signal }) => !signal!.aborted)
       .map(({ body, headers }) => {
-        const name = names.find(
-          (each) => new Headers(headers).get('authorization') === `Bearer ${good[each]}`,
-        );
+        const name = names.find((each) => new Headers(headers).get('authorization') === `Bearer ${good[each]}`);
         return `${name} ${JSON.parse(String(body)).databases}`;
       })
       .sort();

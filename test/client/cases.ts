@@ -71,8 +71,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
       await fails(items.attachment('a', id), RequestError, { status: 400 });
       await fails(scene.tercet.database(id).get('a'), RequestError, { error: 'illegal_database_name' });
     }
-    for (const _id of ['a/../b', '%2e%2e', 'a+b ?#\\', '한글'])
-      same((await items.put({ _id, n: 1 })).id, _id);
+    for (const _id of ['a/../b', '%2e%2e', 'a+b ?#\\', '한글']) same((await items.put({ _id, n: 1 })).id, _id);
   },
 
   async 'counts each update once'(scene) {
@@ -100,9 +99,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
         tx.put({ ...stock, n: stock.n - 1 });
         return [tx.add({ n: -1 })];
       });
-    const orders = await scene.despite(`${name}/_transact`, breaks.toReversed(), () =>
-      Promise.all(upTo(50).map(buy)),
-    );
+    const orders = await scene.despite(`${name}/_transact`, breaks.toReversed(), () => Promise.all(upTo(50).map(buy)));
     const stored = await collect(items.all());
     same(
       stored.map(({ _id }) => _id),
@@ -158,8 +155,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
     const { items, name } = await scene.database();
     await items.bulk(numbered(450));
     await items.createIndex(['n']);
-    const listed = <Value>(list: AsyncIterable<Value>) =>
-      scene.despite(name, ['shorten', 'cut'], () => collect(list));
+    const listed = <Value>(list: AsyncIterable<Value>) => scene.despite(name, ['shorten', 'cut'], () => collect(list));
     same(numbersOf(await listed(items.all())), upTo(450));
     same(numbersOf(await listed(items.all({ skip: 5, limit: 100, designs: true }))), upTo(105).slice(5));
     same(numbersOf(await collect(items.all({ descending: true, skip: 1, limit: 2 }))), [448, 447]);
@@ -184,8 +180,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
       const arrivals = feeds.map(async (feed) => {
         for (;;) if ((await feed.next()).value.document.n === n) return;
       });
-      if (n === 2)
-        await scene.order({ freeze: true, path: `/${made[0]!.name}/_changes`, faults: ['cut', 'busy'] });
+      if (n === 2) await scene.order({ freeze: true, path: `/${made[0]!.name}/_changes`, faults: ['cut', 'busy'] });
       for (const { items } of made) await items.add({ n });
       await Promise.all(arrivals);
     }
@@ -219,10 +214,7 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
       () => stop.abort(),
     ];
     const results: number[][] = [];
-    for await (const result of items.live(
-      { selector: { n: { $lt: 10 } }, limit: 2 },
-      { signal: stop.signal },
-    )) {
+    for await (const result of items.live({ selector: { n: { $lt: 10 } }, limit: 2 }, { signal: stop.signal })) {
       results.push(numbersOf(result));
       await steps.shift()!();
     }
@@ -253,16 +245,11 @@ export const cases: Readonly<Record<string, (scene: Scene) => Promise<unknown>>>
     };
     for (const n of [1, 2]) await branch(n);
     const two = (await collect(items.conflicts()))[0]!;
-    same(
-      [two.sides.map(({ document }) => document.n), two.ancestor?.n, two.differences[0]?.field],
-      [[2, 1], 0, 'n'],
-    );
+    same([two.sides.map(({ document }) => document.n), two.ancestor?.n, two.differences[0]?.field], [[2, 1], 0, 'n']);
     await branch(3);
     await fails(items.settle(two, { keep: two.sides[1]!.rev }), ConflictError);
     const three = (await collect(items.conflicts()))[0]!;
-    await scene.despite(name, ['cut'], () =>
-      items.settle(three, { merged: { ...three.sides[1]!.document, n: 6 } }),
-    );
+    await scene.despite(name, ['cut'], () => items.settle(three, { merged: { ...three.sides[1]!.document, n: 6 } }));
     same([(await items.get('a/b'))?.n, await collect(items.conflicts())], [6, []]);
   },
 

@@ -29,15 +29,12 @@ const standings: fc.Arbitrary<Standing> = fc.record(
 );
 
 describe('the step after a failure', () => {
-  const holds = (
-    law: (failure: unknown, standing: Standing) => boolean,
-    kinds: fc.Arbitrary<unknown> = failures,
-  ) => fc.assert(fc.property(kinds, standings, law), { numRuns: 2_000 });
+  const holds = (law: (failure: unknown, standing: Standing) => boolean, kinds: fc.Arbitrary<unknown> = failures) =>
+    fc.assert(fc.property(kinds, standings, law), { numRuns: 2_000 });
 
   it('never repeats a write that may have arrived, unless the repeat counts once', () =>
     holds((failure, standing) => {
-      const countsOnce =
-        standing.write === 'idempotent' || (standing.write === 'keyed' && standing.knowsKeys);
+      const countsOnce = standing.write === 'idempotent' || (standing.write === 'keyed' && standing.knowsKeys);
       return countsOnce || stepAfter(failure, { ...standing, mayHaveArrived: true }) === 'give_up';
     }));
 
@@ -53,15 +50,13 @@ describe('the step after a failure', () => {
   it('asks every node once, however long one of them wants the client to wait', () =>
     holds(
       (failure, standing) =>
-        stepAfter(failure, { ...standing, write: 'idempotent', rounds: 1 / 2, hasBegun: false }) !==
-        'give_up',
+        stepAfter(failure, { ...standing, write: 'idempotent', rounds: 1 / 2, hasBegun: false }) !== 'give_up',
       troubles,
     ));
 
   it('does not give up on passing trouble while a repeat is safe and there is time', () =>
     holds(
-      (failure, standing) =>
-        stepAfter(failure, { ...standing, write: 'idempotent', leftMs: 5_000 }) !== 'give_up',
+      (failure, standing) => stepAfter(failure, { ...standing, write: 'idempotent', leftMs: 5_000 }) !== 'give_up',
       troubles,
     ));
 });
@@ -69,10 +64,7 @@ describe('the step after a failure', () => {
 /** What a node does with a request, and whether it has stored the write then. */
 const fates = {
   unreachable: [false, () => Promise.reject(new TypeError('', { cause: { code: 'ECONNREFUSED' } }))],
-  busy: [
-    false,
-    async () => Response.json({}, { status: 503, headers: { 'tercet-write': 'did_not_happen' } }),
-  ],
+  busy: [false, async () => Response.json({}, { status: 503, headers: { 'tercet-write': 'did_not_happen' } })],
   forbidden: [false, async () => Response.json({}, { status: 403 })],
   lost: [true, () => Promise.reject(new TypeError('lost'))],
   cut: [true, async () => new Response('{"id":')],
@@ -158,9 +150,7 @@ it('a device asks each node once, whatever is wrong with it, and then asks for t
   const urls = urlsOf(3);
   const addresses = vi.fn(async () => urls);
   const answers = [{ status: 500 }, { status: 503, headers: { 'retry-after': '60' } }, { status: 507 }];
-  const fetch = vi.fn(async (url: unknown) =>
-    Response.json({}, answers[urls.indexOf(new URL(String(url)).origin)]),
-  );
+  const fetch = vi.fn(async (url: unknown) => Response.json({}, answers[urls.indexOf(new URL(String(url)).origin)]));
   const device = openDevice(addresses, { fetch, storage: memoryStorage() });
   for (const times of [1, 2]) {
     await expect(device.signIn('ann', 'secret')).rejects.toMatchObject({ status: 507 });

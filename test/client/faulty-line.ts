@@ -7,16 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createProxyServer } from '../proxy-server.ts';
 
 /** The first four stop the request, the next two the answer, and the others its second half. */
-export type Fault =
-  | 'refuse'
-  | 'busy'
-  | 'swallow'
-  | 'sever'
-  | 'lose'
-  | 'silence'
-  | 'cut'
-  | 'stall'
-  | 'shorten';
+export type Fault = 'refuse' | 'busy' | 'swallow' | 'sever' | 'lose' | 'silence' | 'cut' | 'stall' | 'shorten';
 
 export interface Order {
   /** The next requests whose path begins like this meet the faults, one each. */
@@ -38,9 +29,7 @@ export class FaultyLine {
     return async (url, init = {}) => {
       const { pathname } = new URL(String(url));
       if (pathname === '/_line') return this.#take((await new Response(init.body).json()) as Order);
-      const waiting = [...this.#faults].find(
-        ([path, faults]) => pathname.startsWith(path) && faults.length > 0,
-      );
+      const waiting = [...this.#faults].find(([path, faults]) => pathname.startsWith(path) && faults.length > 0);
       const fault = init.method === 'OPTIONS' ? undefined : waiting?.[1].shift();
       if (fault === 'refuse') throw new TypeError('refused');
       if (fault === 'busy') return new Response('<h1>Busy</h1>', { status: 503, headers: open });
@@ -54,9 +43,7 @@ export class FaultyLine {
       const bytes = new Uint8Array(await answer.arrayBuffer());
       if (fault === 'lose') throw new TypeError('lost');
       if (fault === 'silence') return never();
-      const headers = [...answer.headers].filter(
-        ([name]) => fault !== 'shorten' || name !== 'content-length',
-      );
+      const headers = [...answer.headers].filter(([name]) => fault !== 'shorten' || name !== 'content-length');
       return new Response(halfOf(bytes, fault), { status: answer.status, headers });
     };
   }

@@ -47,9 +47,7 @@ it('wakes all feeds of a client through one request, which ends with their signa
   const { items } = await new Scene([{ fetch }]).database();
   const requestsTo = (path: string) => fetch.mock.calls.filter(([url]) => String(url).includes(path));
   const stop = new AbortController();
-  const feeds = upTo(20).map(() =>
-    items.changes({ live: true, signal: stop.signal })[Symbol.asyncIterator](),
-  );
+  const feeds = upTo(20).map(() => items.changes({ live: true, signal: stop.signal })[Symbol.asyncIterator]());
   const changes = Promise.all(feeds.map((feed) => feed.next()));
   // Each feed reads at its start, at the first news, and once more after that.
   await expect.poll(() => requestsTo('/_changes').length).toBeGreaterThanOrEqual(60);

@@ -111,8 +111,7 @@ const onClient: Readonly<Record<Exclude<keyof TercetClient, 'key' | 'session' | 
   cancelSwitch: ({ name, tercet }, given) => tercet.cancelSwitch(name, given),
   newDatabase: ({ tercet }, given) => tercet.newDatabase('list', undefined, given),
   join: ({ name, tercet }, given) => tercet.join(`${name}.${'9'.repeat(32)}`, given),
-  shared: ({ tercet }, given) =>
-    first(tercet.shared('list', 'deadlineMs' in given ? { deadlineMs: -1 } : given)),
+  shared: ({ tercet }, given) => first(tercet.shared('list', 'deadlineMs' in given ? { deadlineMs: -1 } : given)),
 };
 
 async function fill(items: Database<Item>): Promise<Written> {
@@ -162,9 +161,7 @@ describe('the client', () => {
   }
 
   it('has no other calls than these', () => {
-    const calls = [DatabaseClient, TercetClient].flatMap(({ prototype }) =>
-      Object.getOwnPropertyNames(prototype),
-    );
+    const calls = [DatabaseClient, TercetClient].flatMap(({ prototype }) => Object.getOwnPropertyNames(prototype));
     const others = calls.filter((call) => !(call in { ...onDatabase, ...onClient }));
     expect(others).toEqual(['session', 'database']);
   });
@@ -200,10 +197,7 @@ describe('the client', () => {
     const tercet = connect(node, { ...shared, credentials: admin });
     for (const items of [tercet.database<Item>(name), device.database<Item>(name)]) {
       await items.update('a', () => ({ n: 1 }), shared);
-      expect([await items.get('a', shared), await collect(items.all(shared))]).toMatchObject([
-        { n: 1 },
-        [{ n: 1 }],
-      ]);
+      expect([await items.get('a', shared), await collect(items.all(shared))]).toMatchObject([{ n: 1 }, [{ n: 1 }]]);
     }
   });
 });
@@ -212,9 +206,7 @@ describe('a device', () => {
   const offline = () => Promise.reject(new TypeError('no network'));
   const calls = Object.entries(onDatabase).filter(([name]) => !(name in needingNode));
 
-  it('refuses misplaced and misspelt options when it opens, and when it opens a database', ({
-    onTestFinished,
-  }) => {
+  it('refuses misplaced and misspelt options when it opens, and when it opens a database', ({ onTestFinished }) => {
     const open = (given: object) =>
       openDevice('http://localhost', { fetch: offline, storage: memoryStorage(), ...given });
     for (const name of ['selector', 'onfault', 'Token'])

@@ -64,9 +64,7 @@ it('repeats after 429, unless Retry-After is beyond the deadline', async () => {
 
 it('gives up a list that always breaks at one place', async () => {
   const fetch = async () => new Response('{"rows":[\n{"id":"a","doc":{}},\n');
-  await expect(collect(connect({ fetch }).database('a').all({ deadlineMs: 100 }))).rejects.toThrow(
-    'no node answered',
-  );
+  await expect(collect(connect({ fetch }).database('a').all({ deadlineMs: 100 }))).rejects.toThrow('no node answered');
 });
 
 it('fails as fetch does at an address where nothing listens', async () => {
@@ -74,9 +72,10 @@ it('fails as fetch does at an address where nothing listens', async () => {
   const notes = connect(`http://127.0.0.1:${port}`, { deadlineMs: Infinity }).database('notes');
   const error = await notes.add({}).catch((thrown) => thrown);
   expect(error).toMatchObject({ cause: { code: 'ECONNREFUSED' }, writeOutcome: 'did_not_happen' });
-  expect(
-    [TypeError, TercetError, RequestError, ConflictError].filter((kind) => error instanceof kind),
-  ).toEqual([TypeError, TercetError]);
+  expect([TypeError, TercetError, RequestError, ConflictError].filter((kind) => error instanceof kind)).toEqual([
+    TypeError,
+    TercetError,
+  ]);
 });
 
 it('shows design documents, and no error for a missing database, unless it is strict', async () => {
@@ -93,9 +92,7 @@ it('follows changes at a node that has no _news and cannot read the session', as
     paths.push(String(url));
     if (String(url).includes('/_news')) return status(404);
     const hasSession = new Headers(init?.headers).has('tercet-after');
-    return hasSession
-      ? Response.json({ reason: 'Tercet-After must be…' }, { status: 400 })
-      : node.fetch(url, init);
+    return hasSession ? Response.json({ reason: 'Tercet-After must be…' }, { status: 400 }) : node.fetch(url, init);
   };
   await connect(node).createDatabase('earlier');
   const notes = connect({ fetch: earlier }).database('earlier');
@@ -109,9 +106,7 @@ it('follows more changes than a batch has, and cuts no live query short', async 
   await connect(node).createDatabase('many');
   const notes = connect(node).database('many');
   await notes.bulk(upTo(1_001).map((n) => ({ n })));
-  expect(new Set((await collect(notes.changes({ live: true, limit: 1_001 }))).map(({ id }) => id)).size).toBe(
-    1_001,
-  );
+  expect(new Set((await collect(notes.changes({ live: true, limit: 1_001 }))).map(({ id }) => id)).size).toBe(1_001);
   await expect(collect(notes.live({}))).rejects.toThrow('set a limit');
 });
 
@@ -122,9 +117,7 @@ it('hears of changes at a node without a replica, and names the replicas of a wr
   onTestFinished(close);
   const tercet = connect(nodes);
   await tercet.createDatabase('single', { strategy: 'leaderless', n: 1 });
-  const feeds = nodes.map((each) =>
-    collect(connect(each).database('single').changes({ live: true, limit: 1 })),
-  );
+  const feeds = nodes.map((each) => collect(connect(each).database('single').changes({ live: true, limit: 1 })));
   await tercet.createDatabase('carts', { strategy: 'leaderless', writeTimeoutMs: 1_000 });
   await tercet.database('single').add({});
   expect((await Promise.all(feeds)).flat()).toHaveLength(3);

@@ -43,11 +43,7 @@ export class Scene {
   }
 
   /** Runs `work`, which has to meet all the faults. */
-  async despite<Result>(
-    path: string,
-    faults: readonly Fault[],
-    work: () => Promise<Result>,
-  ): Promise<Result> {
+  async despite<Result>(path: string, faults: readonly Fault[], work: () => Promise<Result>): Promise<Result> {
     await this.order({ path: `/${path}`, faults });
     const result = await work();
     same(await this.order({ path: `/${path}` }), 0);
@@ -57,9 +53,7 @@ export class Scene {
   async #fetch(path: string, init: RequestInit): Promise<unknown> {
     const to = this.addresses[0]!;
     const post = { ...init, method: 'POST' };
-    const answer = await (typeof to === 'string'
-      ? fetch(to + path, post)
-      : to.fetch(`http://localhost${path}`, post));
+    const answer = await (typeof to === 'string' ? fetch(to + path, post) : to.fetch(`http://localhost${path}`, post));
     if (!answer.ok) throw new Error(await answer.text());
     return answer.json();
   }
@@ -76,8 +70,7 @@ export async function fails(
   members = {},
 ): Promise<void> {
   const [outcome] = await Promise.allSettled([call]);
-  if (outcome.status === 'fulfilled')
-    throw new Error(`expected a failure, got ${JSON.stringify(outcome.value)}`);
+  if (outcome.status === 'fulfilled') throw new Error(`expected a failure, got ${JSON.stringify(outcome.value)}`);
   if (!(outcome.reason instanceof kind)) throw outcome.reason;
   same(Object.fromEntries(Object.keys(members).map((name) => [name, outcome.reason[name]])), members);
 }

@@ -26,17 +26,14 @@ it('has types that tell ids from revisions, and know the fields of a document', 
   expectTypeOf<{ sort: ['txet'] }>().not.toExtend<Query<{ text: string }>>();
 });
 
-it.each(['client', 'database-client', 'react', 'replicas'])(
-  'shows an example for each function of %s.ts',
-  (name) => {
-    const source = readFileSync(new URL(`../../src/client/${name}.ts`, import.meta.url), 'utf8');
-    const functions = [
-      ...source.matchAll(/^(?:export function | {2}(?:async |get )?)(?!constructor|useEffect)(\w+)[(<]/gm),
-    ];
-    const bare = functions.filter(
-      ({ index }) => !source.slice(source.lastIndexOf('\n\n', index), index).includes('@example'),
-    );
-    expect(functions).not.toEqual([]);
-    expect(bare.map(([, called]) => called)).toEqual([]);
-  },
-);
+it.each(['client', 'database-client', 'react', 'replicas'])('shows an example for each function of %s.ts', (name) => {
+  const source = readFileSync(new URL(`../../src/client/${name}.ts`, import.meta.url), 'utf8');
+  const functions = [
+    ...source.matchAll(/^(?:export function | {2}(?:async |get )?)(?!constructor|useEffect)(\w+)[(<]/gm),
+  ];
+  const bare = functions.filter(
+    ({ index }) => !source.slice(source.lastIndexOf('\n\n', index), index).includes('@example'),
+  );
+  expect(functions).not.toEqual([]);
+  expect(bare.map(([, called]) => called)).toEqual([]);
+});

@@ -91,8 +91,7 @@ it('gives each person with a token a connection of his own, from a page of anoth
   const options = { admins: { root: 'word' }, corsOrigins: [origin], providers };
   const node = await openNode({ memory: true, listen: false, logLevel: 'error', ...options });
   onTestFinished(() => node.close());
-  const admin = (line: string, body?: object) =>
-    ask(node, line, body, { authorization: `Basic ${btoa('root:word')}` });
+  const admin = (line: string, body?: object) => ask(node, line, body, { authorization: `Basic ${btoa('root:word')}` });
   for (const name of ['anna', 'ben']) {
     await admin(`PUT /${name}`);
     await admin(`PUT /${name}/_security`, { members: { names: [`test:${name}`] } });
@@ -120,9 +119,7 @@ it('gives each person with a token a connection of his own, from a page of anoth
       .toEqual(lines);
     rounds++;
     for (const name of ['anna', 'ben']) await admin(`POST /${name}`, {});
-    await expect
-      .poll(() => Promise.all(tabs.map((tab) => tab.evaluate('seen'))))
-      .toEqual(tabs.map(() => rounds));
+    await expect.poll(() => Promise.all(tabs.map((tab) => tab.evaluate('seen')))).toEqual(tabs.map(() => rounds));
   }
   for (const [at, name] of ['anna', 'anna', 'ben', 'ben'].entries()) await follow(at, name);
   await expectNews(['anna', 'ben']);

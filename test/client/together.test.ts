@@ -38,8 +38,7 @@ async function opened(settings: Settings, options: ClientOptions = {}) {
   return { line, notes };
 }
 
-const outcomes = (calls: Promise<unknown>[]) =>
-  Promise.all(calls.map((call) => call.catch((error) => error)));
+const outcomes = (calls: Promise<unknown>[]) => Promise.all(calls.map((call) => call.catch((error) => error)));
 
 describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)('in a %s database', (strategy) => {
   const settings: Settings = strategy === 'leaderless' ? { strategy, n: 1, r: 1, w: 1 } : { strategy };
@@ -159,13 +158,9 @@ async function played(
     const isShared = /_bulk_docs|_all_docs/.test(String(url));
     const met = isShared ? line.fault : undefined;
     if (isShared) [line.shared, line.fault] = [line.shared + 1, undefined];
-    if (met === 'busy')
-      return Response.json({}, { status: 503, headers: { 'tercet-write': 'did_not_happen' } });
+    if (met === 'busy') return Response.json({}, { status: 503, headers: { 'tercet-write': 'did_not_happen' } });
     // Nodes of 0.3.0 do not know this parameter, and refuse a whole request for one bad row.
-    const answer = await node.fetch(
-      met === 'old node' ? String(url).replace('bad_rows_alone', 'x') : url,
-      init,
-    );
+    const answer = await node.fetch(met === 'old node' ? String(url).replace('bad_rows_alone', 'x') : url, init);
     if (met === 'lost') throw new TypeError('lost');
     return answer;
   };
@@ -203,8 +198,7 @@ async function played(
   const position = tercet.session;
   const stored = await Promise.all(calls.map(({ id }) => notes.get(id, { signal: kept.signal })));
   // Revisions depend on random keys, so each is shown as the call that made it.
-  const madeBy = (rev: string) =>
-    ends.findIndex((end) => end.status === 'fulfilled' && end.value.rev === rev);
+  const madeBy = (rev: string) => ends.findIndex((end) => end.status === 'fulfilled' && end.value.rev === rev);
   const shown = {
     ends: ends.map((end) => {
       if (end.status === 'fulfilled') return { ...end.value, rev: Number.parseInt(end.value.rev, 10) };

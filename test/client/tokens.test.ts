@@ -71,15 +71,12 @@ test('a call outlasts a source that throws', async () => {
 test.each([
   [() => Promise.reject(new Error('offline')), 'token() failed: Error: offline'],
   [() => `Bearer ${good}\n`, 'token() failed: TypeError: its result is no token'],
-])(
-  'at its deadline a call names the failure of the source, and has written nothing',
-  async (source, reason) => {
-    const { notes, send } = clientWith(source);
-    const failure = { status: 503, error: 'no_token', reason, writeOutcome: 'did_not_happen' };
-    await expect(notes.put({ _id: 'no' }, { deadlineMs: 300 })).rejects.toMatchObject(failure);
-    expect(send).not.toHaveBeenCalled();
-  },
-);
+])('at its deadline a call names the failure of the source, and has written nothing', async (source, reason) => {
+  const { notes, send } = clientWith(source);
+  const failure = { status: 503, error: 'no_token', reason, writeOutcome: 'did_not_happen' };
+  await expect(notes.put({ _id: 'no' }, { deadlineMs: 300 })).rejects.toMatchObject(failure);
+  expect(send).not.toHaveBeenCalled();
+});
 
 test('a source that is silent for 15 seconds has failed', async () => {
   vi.useFakeTimers();

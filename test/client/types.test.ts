@@ -80,11 +80,7 @@ it('narrows a union by the selector', () => async (db: Database<Task | List>, wo
 });
 
 it('takes the selectors that it cannot judge', () => {
-  async function ofOwner<Body extends { owner: string }>(
-    db: Database<Body>,
-    query: Query<Body>,
-    owner: string,
-  ) {
+  async function ofOwner<Body extends { owner: string }>(db: Database<Body>, query: Query<Body>, owner: string) {
     const found: Doc<Body>[] = await collect(db.find({ selector: { owner, _id: { $gt: 'a' } } }));
     return [found.map((each) => each.owner), db.live(query), db.changes({ selector: { owner } })];
   }
@@ -124,8 +120,7 @@ afterAll(() => node.close());
 /** It takes no other member than `n`, and its output has none at all. */
 function counter(wait: <Result>(result: Result) => Result | Promise<Result>): Schema<{ n: number }> {
   const issues = [{ message: 'must be a number', path: [{ key: 'n' }] }];
-  const isValid = ({ n, ...others }: { n?: unknown }) =>
-    typeof n === 'number' && Object.keys(others).length === 0;
+  const isValid = ({ n, ...others }: { n?: unknown }) => typeof n === 'number' && Object.keys(others).length === 0;
   return {
     '~standard': { validate: (value) => wait(isValid(value as object) ? { value: {} } : { issues }) },
   };
@@ -143,8 +138,7 @@ describe.each([
     await connect(node).createDatabase(name);
     const device = openDevice(node);
     onTestFinished(() => device.close());
-    const db =
-      kind === 'a device' ? device.database(name, { schema }) : connect(node).database(name, { schema });
+    const db = kind === 'a device' ? device.database(name, { schema }) : connect(node).database(name, { schema });
     return { db, written: await db.put({ _id: 'a', n: 1 }) };
   }
 
@@ -163,19 +157,14 @@ describe.each([
       () => db.add(bad),
       () => db.update('a', () => bad),
       () => db.settle(conflict, { merged: bad }),
-      ...('save' in db
-        ? [() => db.save(seen, bad)]
-        : [() => db.transact((tx) => [tx.add({ n: 2 }), tx.add(bad)])]),
+      ...('save' in db ? [() => db.save(seen, bad)] : [() => db.transact((tx) => [tx.add({ n: 2 }), tx.add(bad)])]),
     ];
     for (const write of writes) {
       const error = await write().catch((failure) => failure);
       expect(error).toBeInstanceOf(SchemaError);
       expect(error).toMatchObject({ reason: 'n: must be a number', writeOutcome: 'did_not_happen' });
     }
-    expect(await db.bulk([bad, { _id: 'b', n: 2 }])).toMatchObject([
-      { error: 'invalid_document' },
-      { id: 'b' },
-    ]);
+    expect(await db.bulk([bad, { _id: 'b', n: 2 }])).toMatchObject([{ error: 'invalid_document' }, { id: 'b' }]);
     expect(await collect(db.all())).toMatchObject([seen, { n: 2 }]);
   });
 

@@ -15,9 +15,7 @@ beforeAll(async () => {
   const names = ['n1', 'n2', 'n3'];
   const ports = await freePorts(names.length);
   const peers = Object.fromEntries(names.map((name, index) => [name, `http://127.0.0.1:${ports[index]}`]));
-  const nodes = names.map((name, index) =>
-    world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }),
-  );
+  const nodes = names.map((name, index) => world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }));
   urls = (await Promise.all(nodes)).map(({ url }) => url);
 });
 
@@ -29,10 +27,7 @@ async function create(name: string, query = ''): Promise<void> {
     return status === 201 || status === 412;
   }, `${name} is created`);
   for (const url of urls)
-    await eventually(
-      async () => (await call(url, 'GET', `/${name}`)).status === 200,
-      `${name} is everywhere`,
-    );
+    await eventually(async () => (await call(url, 'GET', `/${name}`)).status === 200, `${name} is everywhere`);
 }
 
 async function untilEqual(name: string): Promise<void> {
@@ -56,9 +51,7 @@ test('every node explains a conflict alike, and one settles it for all', async (
   await create('notes');
   const id = await collide('notes', [{ by: 'anna' }, { by: 'ben' }]);
   await untilEqual('notes');
-  const explained = await Promise.all(
-    urls.map((url) => ok(url, 'GET', `/notes/${id}?explain_conflicts=true`)),
-  );
+  const explained = await Promise.all(urls.map((url) => ok(url, 'GET', `/notes/${id}?explain_conflicts=true`)));
   expect(explained[1]).toEqual(explained[0]);
   expect(explained[2]).toEqual(explained[0]);
   const { sides } = explained[0];
@@ -76,33 +69,30 @@ test('every node explains a conflict alike, and one settles it for all', async (
   }
 });
 
-test.each(['merge', 'last-write-wins'])(
-  'nodes settle conflicts by %s, alike and each by itself',
-  async (rule) => {
-    const name = `by-${rule}`;
-    await create(name, `&resolver=${rule}`);
-    for (const url of urls) {
-      const chosen = async () => (await ok(url, 'GET', `/${name}/_replication`)).resolver === rule;
-      await eventually(chosen, `${url} knows the rule`);
-    }
-    const id = await collide(name, [{ first: 1 }, { second: 2 }, { third: 3 }]);
-    await eventually(async () => {
-      const shown = await Promise.all(urls.map((url) => ok(url, 'GET', `/${name}/${id}?conflicts=true`)));
-      return (
-        shown.every(({ _conflicts, _rev }) => _conflicts === undefined && _rev === shown[0]._rev) &&
-        !shown[0]._rev.startsWith('1-')
-      );
-    }, 'all nodes have settled the document');
-    await untilEqual(name);
-    const { _id, _rev, ...body } = await ok(urls[2]!, 'GET', `/${name}/${id}`);
-    if (rule === 'merge') expect(body).toEqual({ first: 1, second: 2, third: 3 });
-    else expect(Object.keys(body)).toHaveLength(1);
-    // Nobody goes on merging what is settled.
-    await ok(urls[0]!, 'PUT', `/${name}/${id}`, { _rev, done: true });
-    await untilEqual(name);
-    expect(await ok(urls[1]!, 'GET', `/${name}/${id}?conflicts=true`)).toMatchObject({ done: true });
-  },
-);
+test.each(['merge', 'last-write-wins'])('nodes settle conflicts by %s, alike and each by itself', async (rule) => {
+  const name = `by-${rule}`;
+  await create(name, `&resolver=${rule}`);
+  for (const url of urls) {
+    const chosen = async () => (await ok(url, 'GET', `/${name}/_replication`)).resolver === rule;
+    await eventually(chosen, `${url} knows the rule`);
+  }
+  const id = await collide(name, [{ first: 1 }, { second: 2 }, { third: 3 }]);
+  await eventually(async () => {
+    const shown = await Promise.all(urls.map((url) => ok(url, 'GET', `/${name}/${id}?conflicts=true`)));
+    return (
+      shown.every(({ _conflicts, _rev }) => _conflicts === undefined && _rev === shown[0]._rev) &&
+      !shown[0]._rev.startsWith('1-')
+    );
+  }, 'all nodes have settled the document');
+  await untilEqual(name);
+  const { _id, _rev, ...body } = await ok(urls[2]!, 'GET', `/${name}/${id}`);
+  if (rule === 'merge') expect(body).toEqual({ first: 1, second: 2, third: 3 });
+  else expect(Object.keys(body)).toHaveLength(1);
+  // Nobody goes on merging what is settled.
+  await ok(urls[0]!, 'PUT', `/${name}/${id}`, { _rev, done: true });
+  await untilEqual(name);
+  expect(await ok(urls[1]!, 'GET', `/${name}/${id}?conflicts=true`)).toMatchObject({ done: true });
+});
 
 test('a phone with PouchDB sees the merged document and no conflict, and goes on from there', async () => {
   const name = 'phones';

@@ -75,11 +75,7 @@ function answerLocal(
 ): void {
   const known = locals.get(id);
   if (request.method === 'GET')
-    return json(
-      response,
-      known ?? { error: 'not_found', reason: 'missing' },
-      known === undefined ? 404 : 200,
-    );
+    return json(response, known ?? { error: 'not_found', reason: 'missing' }, known === undefined ? 404 : 200);
   const document = JSON.parse(body);
   const rev = `0-${Number((document._rev ?? '0-0').slice(2)) + 1}`;
   locals.set(id, { ...document, _rev: rev });
@@ -103,10 +99,7 @@ function bulkGet(
   const showsEncoding = url.searchParams.get('att_encoding_info') === 'true';
   const results = docs.map(({ id }) => {
     const document = documents.find((one) => one.id === id)!;
-    const stubs = Object.entries(document.attachments).map(([name, one]) => [
-      name,
-      stubOf(one, showsEncoding),
-    ]);
+    const stubs = Object.entries(document.attachments).map(([name, one]) => [name, stubOf(one, showsEncoding)]);
     const _revisions = { start: document.revisions.length, ids: document.revisions };
     const ok = { _id: id, _rev: revisionOf(document), _revisions, _attachments: Object.fromEntries(stubs) };
     return { id, docs: [{ ok }] };
@@ -128,11 +121,7 @@ function stubOf(attachment: CouchAttachment, showsEncoding: boolean): object {
   };
 }
 
-function sendAttachment(
-  attachment: CouchAttachment,
-  request: IncomingMessage,
-  response: ServerResponse,
-): void {
+function sendAttachment(attachment: CouchAttachment, request: IncomingMessage, response: ServerResponse): void {
   const takesGzip = request.headers['accept-encoding']?.includes('gzip') === true;
   const isCompressed = attachment.compressedBy !== 'nobody' && takesGzip;
   const encoding = isCompressed ? { 'content-encoding': 'gzip' } : {};

@@ -70,8 +70,7 @@ const first = `{"_id":"d","_rev":"1-${digest('a')}","_revisions":{"start":1,"ids
 describe('a checkpoint', () => {
   const checkpoint = (revision: string, n: number) =>
     `{"_id":"_local/09e678e9d48b1408567202a5b18f5d1e"${revision},"session_id":"${n}","history":[]}`;
-  const put = (body: string) =>
-    app.request('PUT', `${db}/_local/09e678e9d48b1408567202a5b18f5d1e`, body, json);
+  const put = (body: string) => app.request('PUT', `${db}/_local/09e678e9d48b1408567202a5b18f5d1e`, body, json);
 
   test('is taken with the history that CouchDB gives it', async () => {
     expect(await put(checkpoint('', 1))).toMatchObject({ status: 201, json: { rev: '0-1' } });
@@ -102,12 +101,7 @@ describe('a document with attachments', () => {
       uploadedCompressed('2', 'two'),
       { ...uploadedCompressed('x%41', 'percent'), headers: ['Content-Encoding: gzip'] },
     ];
-    const reply = await app.request(
-      'PUT',
-      `${db}/d?new_edits=false`,
-      sentDocument(first, attachments),
-      related,
-    );
+    const reply = await app.request('PUT', `${db}/d?new_edits=false`, sentDocument(first, attachments), related);
     expect(reply).toMatchObject({ status: 201, json: { rev: `1-${digest('a')}` } });
     const names = attachments.map(({ name }) => name);
     expect(await Promise.all(names.map(read))).toEqual(['quoted', 'ten', 'two', 'percent']);
@@ -127,8 +121,7 @@ describe('a document with attachments', () => {
     await app.request('PUT', `${db}/d?new_edits=false`, sentDocument(first, [text]), related);
     const stub = text.stub.replace('"follows"', '"stub"');
     const path = `"_revisions":{"start":2,"ids":["${digest('b')}","${digest('a')}"]}`;
-    const edited = (shown: string) =>
-      `{"_id":"d","_rev":"2-${digest('b')}",${path},"_attachments":{"t.txt":${shown}}}`;
+    const edited = (shown: string) => `{"_id":"d","_rev":"2-${digest('b')}",${path},"_attachments":{"t.txt":${shown}}}`;
     const other = edited(stub.replace('"revpos":1', '"revpos":2'));
     expect((await app.request('PUT', `${db}/d?new_edits=false`, other, json)).status).toBe(412);
     expect((await app.request('PUT', `${db}/d?new_edits=false`, edited(stub), json)).status).toBe(201);
@@ -148,9 +141,7 @@ describe('a document with attachments', () => {
     const type = /^multipart\/(\w+); boundary="(\w+)"$/.exec(reply.headers.get('content-type') ?? '');
     expect(type?.[1]).toBe(kind);
     // The replicator takes anything behind the last boundary for a broken answer.
-    expect(reply.text.startsWith(`--${type?.[2]}\r\n`) && reply.text.endsWith(`\r\n--${type?.[2]}--`)).toBe(
-      true,
-    );
+    expect(reply.text.startsWith(`--${type?.[2]}\r\n`) && reply.text.endsWith(`\r\n--${type?.[2]}--`)).toBe(true);
     expect(reply.text).toContain('filename="a "b"\\c"\r\n');
     expect(reply.text).toContain('\r\n\r\ncontent\r\n--');
   });

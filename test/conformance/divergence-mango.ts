@@ -82,11 +82,7 @@ export function mangoChecks({ newDatabase, request }: Tools): Readonly<Record<st
     },
     'mango-errors': async () => {
       const { json, status } = await find(await newDatabase(), { selector, conflicts: 1 });
-      expect([status, json.error, json.reason]).toEqual([
-        400,
-        'bad_request',
-        expect.stringContaining('conflicts'),
-      ]);
+      expect([status, json.error, json.reason]).toEqual([400, 'bad_request', expect.stringContaining('conflicts')]);
     },
   };
 }

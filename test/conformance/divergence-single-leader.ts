@@ -27,8 +27,7 @@ const leadingMsMax = 20_000;
 async function clusterWithoutOne(openAlone: DivergenceWorld['openAlone']) {
   const ports = await freePorts(3);
   const peers = Object.fromEntries(ports.map((port, at) => [`m${at}`, `http://127.0.0.1:${port}`]));
-  const open = (port: number, at: number) =>
-    openAlone({ name: `m${at}`, listen: `127.0.0.1:${port}`, peers });
+  const open = (port: number, at: number) => openAlone({ name: `m${at}`, listen: `127.0.0.1:${port}`, peers });
   const nodes = await Promise.all(ports.map(open));
   const leads = async ({ url }: TercetNode) => {
     const shown = (await (await fetch(`${url}/_cluster`)).json()) as Answer['json'];

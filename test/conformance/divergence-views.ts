@@ -18,8 +18,7 @@ export function viewChecks({ newDatabase, request }: Tools): Readonly<Record<str
       expect(json.error).toBe('compilation_error');
     },
     'function-engine': async () => {
-      const map =
-        '() => emit([typeof Uint8Array, Object.keys(Intl)], Intl.DateTimeFormat().resolvedOptions())';
+      const map = '() => emit([typeof Uint8Array, Object.keys(Intl)], Intl.DateTimeFormat().resolvedOptions())';
       expect((await ask({ map })).json.rows[0]).toMatchObject({
         key: ['undefined', ['Collator', 'NumberFormat', 'DateTimeFormat']],
         value: { locale: 'en-US', timeZone: 'UTC' },

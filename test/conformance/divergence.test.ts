@@ -157,10 +157,7 @@ const data: Checks = {
     await request('PUT', `${path}/d`, '\ufeff{\u00a0"a":"é"}');
     expect((await request('GET', `${path}/d`)).json.a).toBe('é');
     const { json, status } = await request('PUT', `${path}/e`, '{"a":1,}');
-    expect([status, json.reason]).toEqual([
-      400,
-      expect.stringMatching(/^invalid UTF-8 JSON: line 1, column 7:/),
-    ]);
+    expect([status, json.reason]).toEqual([400, expect.stringMatching(/^invalid UTF-8 JSON: line 1, column 7:/)]);
   },
   'local-revisions': async () => {
     const path = await newDatabase();
@@ -308,8 +305,7 @@ const cluster: Checks = {
   },
   configuration: async () => {
     expect((await request('GET', '/_node/_local/_config/couchdb/max_document_size')).json).toBe('8000000');
-    const change = (path: string, value: string) =>
-      request('PUT', `/_node/_local/_config/${path}`, `"${value}"`);
+    const change = (path: string, value: string) => request('PUT', `/_node/_local/_config/${path}`, `"${value}"`);
     expect((await change('couchdb/max_document_size', '9')).status).toBe(403);
     expect((await change('cors/max_age', '60')).status).toBe(200);
   },
@@ -348,9 +344,7 @@ const access: Checks = {
   ...httpChecks({ newDatabase, url: () => node.url }),
   'admin-party': async () => {
     expect((await request('GET', '/_session')).json.userCtx).toEqual({ name: null, roles: ['_admin'] });
-    await expect(open({ dataDirectory: join(directory, 'wide'), listen: '0.0.0.0:0' })).rejects.toThrow(
-      '--admin',
-    );
+    await expect(open({ dataDirectory: join(directory, 'wide'), listen: '0.0.0.0:0' })).rejects.toThrow('--admin');
   },
   'lock-out': async () => {
     const guarded = await open({ dataDirectory: join(directory, 'guarded'), admins: { anna: 'right' } });

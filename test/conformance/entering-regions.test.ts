@@ -3,15 +3,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
-import {
-  call,
-  contentOf,
-  eventually,
-  fillWithEverything,
-  ok,
-  openWorld,
-  type World,
-} from './replication-world.ts';
+import { call, contentOf, eventually, fillWithEverything, ok, openWorld, type World } from './replication-world.ts';
 
 interface Member {
   readonly url: string;
@@ -66,8 +58,7 @@ function untilRegionHas(count: number, ...nodes: readonly Member[]): Promise<voi
 async function untilEqual(): Promise<void> {
   await eventually(async () => {
     const [first, ...others] = await Promise.all(members.map(({ url }) => contentOf(`${url}/notes`)));
-    const sorted = (content: object) =>
-      JSON.stringify(Object.entries(content).sort(([a], [b]) => (a < b ? -1 : 1)));
+    const sorted = (content: object) => JSON.stringify(Object.entries(content).sort(([a], [b]) => (a < b ? -1 : 1)));
     return others.every((other) => sorted(other) === sorted(first!));
   }, 'all nodes have the same');
 }
@@ -109,10 +100,7 @@ async function mustHave(ids: readonly string[], nodes = members): Promise<void> 
 
 test('nodes with data become one region, one after the other, and one leaves it: nothing is lost', async () => {
   const [n1, n2, n3] = members as [Member, Member, Member];
-  await eventually(
-    async () => (await call(n1.url, 'PUT', '/notes?strategy=multi-leader')).status === 201,
-    'a leader',
-  );
+  await eventually(async () => (await call(n1.url, 'PUT', '/notes?strategy=multi-leader')).status === 201, 'a leader');
   for (const { url } of members)
     await eventually(async () => (await call(url, 'GET', '/notes')).status === 200, 'it is there');
   await fillWithEverything(`${n1.url}/notes`);

@@ -54,11 +54,7 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('a %s database', 
     await written(`${base}/put`, 'PUT', `{${members}}`);
     await written(base, 'POST', `{"_id":"post",${members}}`);
     await written(`${base}/_bulk_docs`, 'POST', `{"docs":[{"_id":"bulk",${members}}]}`);
-    await written(
-      `${base}/_bulk_docs`,
-      'POST',
-      `{"new_edits":false,"docs":[{"_id":"told",${history},${members}}]}`,
-    );
+    await written(`${base}/_bulk_docs`, 'POST', `{"new_edits":false,"docs":[{"_id":"told",${history},${members}}]}`);
     await written(`${base}/related`, 'PUT', related, 'multipart/related; boundary=b');
     const ids = ['put', 'post', 'bulk', 'told', 'related'];
     for (const id of ids) {
@@ -154,9 +150,7 @@ describe('an edit is refused with the cause and the place', () => {
     const half = '{"_id":"h","text":"smile \\ud83d"}';
     expect(await refusal(half)).toContain('"smile \\ud83d"');
     expect(await refusal(half, '/refused', 'POST')).toContain('half of a character');
-    expect(await refusal(`{"docs":[${half}]}`, '/refused/_bulk_docs', 'POST')).toContain(
-      'half of a character',
-    );
+    expect(await refusal(`{"docs":[${half}]}`, '/refused/_bulk_docs', 'POST')).toContain('half of a character');
     const whole = '{"a":"\\ud83d\\ude00 \\\\ud83d"}';
     await written(`${here}/refused/whole`, 'PUT', whole);
     expect((await ask(`${here}/refused/whole`)).text).toContain('"a":"😀 \\\\ud83d"');
@@ -166,9 +160,7 @@ describe('an edit is refused with the cause and the place', () => {
 
   test('of a body that is missing, or in an encoding that nobody named', async () => {
     expect(await refusal('')).toBe('Missing request body');
-    expect(await refusal(Buffer.from('{"name":"André"}', 'latin1'))).toContain(
-      'line 1, column 14: the byte 0xE9',
-    );
+    expect(await refusal(Buffer.from('{"name":"André"}', 'latin1'))).toContain('line 1, column 14: the byte 0xE9');
   });
 });
 

@@ -8,12 +8,7 @@ import type { AckWish, WriteOptions, WriteReceipt } from '../../src/database/wri
 import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { replicationOf } from '../../src/log/catalog/replication-choice.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
-import type {
-  ClusterServices,
-  ClusterStatus,
-  GroupPosition,
-  LeaderPlace,
-} from '../../src/services/services.ts';
+import type { ClusterServices, ClusterStatus, GroupPosition, LeaderPlace } from '../../src/services/services.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
 const secret = 'the secret of the test cluster';

@@ -13,9 +13,7 @@ beforeAll(async () => {
   const names = ['n1', 'n2', 'n3'];
   const ports = await freePorts(names.length);
   const peers = Object.fromEntries(names.map((name, index) => [name, `http://127.0.0.1:${ports[index]}`]));
-  const nodes = names.map((name, index) =>
-    world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }),
-  );
+  const nodes = names.map((name, index) => world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }));
   urls = (await Promise.all(nodes)).map(({ url }) => url);
   first = urls[0]!;
 });

@@ -90,19 +90,14 @@ const ways: Readonly<Record<string, (alone: Alone) => Promise<readonly TercetNod
   },
 };
 
-test.concurrent.for(Object.keys(ways))(
-  'a database outlives its first node after %s',
-  async (way, context) => {
-    const [first, ...others] = await ways[way]!(await startAlone(context));
-    await untilOwners(others[0]!, 'carts', others.length + 1);
-    await first!.close();
-    for (const { url } of others)
-      context
-        .expect(await ok(url, 'GET', '/carts/anna?coordinator=client'))
-        .toMatchObject({ items: ['bread'] });
-    await untilOk(others[0]!, 'GET', '/carts/anna');
-  },
-);
+test.concurrent.for(Object.keys(ways))('a database outlives its first node after %s', async (way, context) => {
+  const [first, ...others] = await ways[way]!(await startAlone(context));
+  await untilOwners(others[0]!, 'carts', others.length + 1);
+  await first!.close();
+  for (const { url } of others)
+    context.expect(await ok(url, 'GET', '/carts/anna?coordinator=client')).toMatchObject({ items: ['bread'] });
+  await untilOk(others[0]!, 'GET', '/carts/anna');
+});
 
 test.concurrent('a single node is replaced with its databases', async (context) => {
   const { n1, start } = await startAlone(context);

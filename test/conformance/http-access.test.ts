@@ -100,12 +100,7 @@ test.each([
 test('only database admins write design documents, one by one and in bulk', async () => {
   const refused = await app.request('PUT', '/db/_design/x', {}, who.member);
   expect([refused.status, refused.json.error]).toEqual([403, 'forbidden']);
-  const rows = await app.request(
-    'POST',
-    '/db/_bulk_docs',
-    { docs: [{ _id: '_design/x' }, { _id: 'y' }] },
-    who.member,
-  );
+  const rows = await app.request('POST', '/db/_bulk_docs', { docs: [{ _id: '_design/x' }, { _id: 'y' }] }, who.member);
   expect(rows.json).toMatchObject([
     { id: '_design/x', error: 'forbidden' },
     { ok: true, id: 'y' },
@@ -151,18 +146,12 @@ test('a security object comes back with all that was put in', async () => {
 
 test.each([
   ['readers stand for members', { readers: { names: ['anna'] } }, [200, 403]],
-  [
-    'members count before readers',
-    { members: { roles: ['staff'] }, readers: { names: ['anna'] } },
-    [403, 403],
-  ],
+  ['members count before readers', { members: { roles: ['staff'] }, readers: { names: ['anna'] } }, [403, 403]],
   ['an empty list is an empty group', { admins: [], members: [] }, [200, 200]],
 ])('in a security object %s', async (_, security, expected) => {
   await app.request('PUT', '/old-names', undefined, who.admin);
   expect((await app.request('PUT', '/old-names/_security', security, who.admin)).status).toBe(200);
-  const asked = [who.member, who.other].map((headers) =>
-    app.request('GET', '/old-names', undefined, headers),
-  );
+  const asked = [who.member, who.other].map((headers) => app.request('GET', '/old-names', undefined, headers));
   expect((await Promise.all(asked)).map(({ status }) => status)).toEqual(expected);
 });
 
@@ -171,9 +160,7 @@ test('users see their own document only, and not what its password is kept as', 
   const id = 'org.couchdb.user:anna';
   const secrets = /password|derived_key|"salt"|secret/;
   expect((await app.request('GET', path, undefined, who.member)).text).not.toMatch(secrets);
-  expect((await app.request('GET', `${path}?open_revs=all`, undefined, who.member)).text).not.toMatch(
-    secrets,
-  );
+  expect((await app.request('GET', `${path}?open_revs=all`, undefined, who.member)).text).not.toMatch(secrets);
   const bulk = await app.request('POST', '/_users/_bulk_get', { docs: [{ id }] }, who.member);
   expect(bulk.json.results[0].docs[0].ok._id).toBe(id);
   expect(bulk.text).not.toMatch(secrets);
@@ -263,12 +250,7 @@ test('a user changes the own password but not the own roles', async () => {
   const document = (await app.request('GET', path, undefined, kim)).json;
   const raised = await app.request('PUT', path, { ...document, roles: ['_admin'] }, kim);
   expect(raised.status).toBe(403);
-  const rows = await app.request(
-    'POST',
-    '/_users/_bulk_docs',
-    { docs: [{ ...document, roles: ['chef'] }] },
-    kim,
-  );
+  const rows = await app.request('POST', '/_users/_bulk_docs', { docs: [{ ...document, roles: ['chef'] }] }, kim);
   expect(rows.json).toMatchObject([{ error: 'forbidden' }]);
   expect((await app.request('PUT', path, { ...document, password: 'new' }, kim)).status).toBe(201);
   expect((await app.request('GET', '/_session', undefined, kim)).status).toBe(401);

@@ -162,8 +162,7 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     isListening: () => app.server.listener.listening,
     syncCount: () => store.syncCount(),
     entryCount: () => entryCount(store),
-    request: (method, path, body, headers) =>
-      request(`${url}${path}`, { method, body, headers: headers ?? {} }),
+    request: (method, path, body, headers) => request(`${url}${path}`, { method, body, headers: headers ?? {} }),
     raw: (text) => raw(port, text),
     leave: (handOver) => app.leave(handOver),
     close: async () => {

@@ -50,14 +50,7 @@ test('an attachment makes its document, is changed and deleted', async () => {
 test('an attachment is served with its type, digest and length, and sandboxed', async () => {
   await app.request('PUT', `${db}/a/x.html`, '<b>x</b>', { 'content-type': 'text/html' });
   const reply = await app.request('GET', `${db}/a/x.html`);
-  const shown = [
-    'content-type',
-    'etag',
-    'content-md5',
-    'content-length',
-    'accept-ranges',
-    'content-security-policy',
-  ];
+  const shown = ['content-type', 'etag', 'content-md5', 'content-length', 'accept-ranges', 'content-security-policy'];
   expect(shown.map((name) => reply.headers.get(name))).toEqual([
     ...['text/html', `"${md5('<b>x</b>')}"`, md5('<b>x</b>'), '8', 'bytes', 'sandbox'],
   ]);
@@ -92,9 +85,7 @@ test('a range that was conditional on an older content gets everything', async (
 
 test('a large content goes in without a length and comes out as it was', async () => {
   const content = randomBytes(3_000_000);
-  const chunks = Array.from({ length: 30 }, (_, index) =>
-    content.subarray(index * 100_000, (index + 1) * 100_000),
-  );
+  const chunks = Array.from({ length: 30 }, (_, index) => content.subarray(index * 100_000, (index + 1) * 100_000));
   const reply = await fetch(`${app.url}${db}/big/blob`, {
     ...{ method: 'PUT', duplex: 'half', body: Readable.toWeb(Readable.from(chunks)) },
   } as unknown as RequestInit);
@@ -115,8 +106,7 @@ test('an empty content and a compressed one are what they say', async () => {
 test('Content-MD5 of a compressed content may be that of the bytes sent, or of the content', async () => {
   const sent = gzipSync('hello');
   const put = async (id: string, digest: string) =>
-    (await app.request('PUT', `${db}/${id}/x`, sent, { 'content-encoding': 'gzip', 'content-md5': digest }))
-      .status;
+    (await app.request('PUT', `${db}/${id}/x`, sent, { 'content-encoding': 'gzip', 'content-md5': digest })).status;
   expect([await put('a', md5(sent)), await put('b', md5('hello')), await put('c', md5('other'))]).toEqual([
     201, 201, 400,
   ]);
@@ -195,9 +185,7 @@ test('a multipart body brings contents by name, by order and compressed', async 
   ]);
   const reply = await app.request('PUT', `${db}/m`, body, relatedType);
   expect(reply.status).toBe(201);
-  const contents = await Promise.all(
-    ['one', 'two', 'three'].map((name) => app.request('GET', `${db}/m/${name}`)),
-  );
+  const contents = await Promise.all(['one', 'two', 'three'].map((name) => app.request('GET', `${db}/m/${name}`)));
   expect(contents.map((content) => content.text)).toEqual(['111', '222', '33333']);
   expect((await app.request('GET', `${db}/m`)).json.x).toBe(1);
 });
@@ -214,14 +202,9 @@ test.each([
 });
 
 test('a multipart body that breaks off is refused', async () => {
-  const body = related({ _attachments: { a: follows(3) } }, [{ headers: '', content: '111' }]).subarray(
-    0,
-    -12,
-  );
+  const body = related({ _attachments: { a: follows(3) } }, [{ headers: '', content: '111' }]).subarray(0, -12);
   expect((await app.request('PUT', `${db}/m`, body, relatedType)).status).toBe(400);
-  expect((await app.request('PUT', `${db}/m`, 'x', { 'content-type': 'multipart/related' })).status).toBe(
-    400,
-  );
+  expect((await app.request('PUT', `${db}/m`, 'x', { 'content-type': 'multipart/related' })).status).toBe(400);
 });
 
 async function partsOf(reply: Reply): Promise<{ type: string; content: Buffer }[]> {
@@ -328,8 +311,7 @@ test('a content is never newer than the revision that has it', async () => {
   const made = (await app.request('PUT', `${db}/d`, inline('a/b', { revpos: 99 }))).json.rev;
   const brought = { _rev: '2-b', ...inline('a/b', { revpos: 99 }) };
   await app.request('PUT', `${db}/e?new_edits=false`, brought);
-  const revpos = async (id: string) =>
-    (await app.request('GET', `${db}/${id}`)).json._attachments.a.revpos as number;
+  const revpos = async (id: string) => (await app.request('GET', `${db}/${id}`)).json._attachments.a.revpos as number;
   expect([made.slice(0, 2), await revpos('d'), await revpos('e')]).toEqual(['1-', 1, 2]);
 });
 

@@ -38,8 +38,7 @@ test('a local document is left out only when it is a checkpoint of a replicator'
     pouchdb: { session_id: 's', last_seq: 7, history, version: 1, replicator: 'pouchdb' },
     couchdb: { session_id: 's', source_last_seq: '7-x', history, replication_id_version: 4 },
   };
-  for (const [name, body] of Object.entries(documents))
-    await app.request('PUT', `/notes/_local/${name}`, body);
+  for (const [name, body] of Object.entries(documents)) await app.request('PUT', `/notes/_local/${name}`, body);
   const lines = linesOf((await app.request('GET', '/_backup?database=notes')).text);
   const locals = lines.flatMap(({ local }) => (local === undefined ? [] : [local]));
   expect(locals).toEqual([
@@ -71,10 +70,7 @@ test('a database that cannot be read is left to other nodes, and the metric does
   for (const name of ['damaged', 'sound']) await broken.request('PUT', `/${name}`);
   await broken.databases.get('damaged').retire(failure('damaged_data'));
   const [head] = linesOf((await broken.request('GET', '/_backup')).text);
-  expect([head.databases, head.elsewhere]).toEqual([
-    ['_replicator', '_users', 'sound'],
-    { damaged: [head.node] },
-  ]);
+  expect([head.databases, head.elsewhere]).toEqual([['_replicator', '_users', 'sound'], { damaged: [head.node] }]);
   expect((await broken.request('GET', '/metrics')).text).not.toContain('last_backup');
 });
 

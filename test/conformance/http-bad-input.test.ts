@@ -48,13 +48,7 @@ test.each([
   ['a stub of nothing', '/db/x', '{"_attachments":{"a":{"stub":true}}}', 412, 'missing_stub'],
   ['content that does not follow', '/db/x', '{"_attachments":{"a":{"follows":true}}}', 400, 'bad_request'],
   ['a reserved id', '/db/_x', '{}', 400, 'illegal_docid'],
-  [
-    'an id that is too long',
-    `/db/${'x'.repeat(2_000)}%20`.replace('x', 'x'.repeat(1_500)),
-    '{}',
-    201,
-    undefined,
-  ],
+  ['an id that is too long', `/db/${'x'.repeat(2_000)}%20`.replace('x', 'x'.repeat(1_500)), '{}', 201, undefined],
   ['an encoded slash in the name of no database', '/a%2Fb/x', '{}', 404, 'not_found'],
   ['a broken percent-encoding', '/db/%E0%A4%A', '{}', 400, 'bad_request'],
   ['a broken percent-encoding in the query', '/db/x?rev=%', '{}', 400, 'bad_request'],
@@ -192,11 +186,7 @@ test.each([
   ['OPTIONS', '/db/doc', 'COPY, DELETE, GET, HEAD, PUT'],
 ])('%s %s is 405 and says what is allowed', async (method, path, allowed) => {
   const reply = await app.request(method, path);
-  expect([reply.status, reply.json.error, reply.headers.get('allow')]).toEqual([
-    405,
-    'method_not_allowed',
-    allowed,
-  ]);
+  expect([reply.status, reply.json.error, reply.headers.get('allow')]).toEqual([405, 'method_not_allowed', allowed]);
 });
 
 test('a POST that declares another type than JSON is 415', async () => {
@@ -224,16 +214,8 @@ test.each([
 const head = 'Host: localhost\r\nConnection: close\r\n';
 
 test.each([
-  [
-    'both lengths',
-    `PUT /db/x HTTP/1.1\r\n${head}Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n{}`,
-    400,
-  ],
-  [
-    'two different lengths',
-    `PUT /db/x HTTP/1.1\r\n${head}Content-Length: 2\r\nContent-Length: 3\r\n\r\n{}`,
-    400,
-  ],
+  ['both lengths', `PUT /db/x HTTP/1.1\r\n${head}Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n{}`, 400],
+  ['two different lengths', `PUT /db/x HTTP/1.1\r\n${head}Content-Length: 2\r\nContent-Length: 3\r\n\r\n{}`, 400],
   ['a negative length', `PUT /db/x HTTP/1.1\r\n${head}Content-Length: -2\r\n\r\n{}`, 400],
   ['bad chunks', `PUT /db/x HTTP/1.1\r\n${head}Transfer-Encoding: chunked\r\n\r\nzz\r\n`, 400],
   ['too long headers', `GET / HTTP/1.1\r\n${head}X: ${'x'.repeat(10_000)}\r\n\r\n`, 431],

@@ -81,10 +81,7 @@ test.each([
   ['nginx with $http_host', { host: 'db.example:8080' }],
   ['Apache', { host: '127.0.0.1:5984', 'x-forwarded-host': 'db.example:8080' }],
   ['two proxies', { host: '127.0.0.1:5984', 'x-forwarded-host': 'db.example:8080, inner:80' }],
-  [
-    'a proxy of today',
-    { host: '127.0.0.1:5984', forwarded: 'for=10.0.0.9;host="db.example:8080";proto=http' },
-  ],
+  ['a proxy of today', { host: '127.0.0.1:5984', forwarded: 'for=10.0.0.9;host="db.example:8080";proto=http' }],
 ])('a page of the same origin writes behind %s', async (_, headers) => {
   expect(await request(guarded, 'POST', '/db', { ...json, ...headers, origin: page }, '{}')).toBe(201);
   for (const origin of ['http://other.example:8080', 'http://example:8080', 'null', 'app://db.example']) {
@@ -101,13 +98,7 @@ test('a proxy that names another host does not open a node without an admin', as
 test('a session that began over TLS is not sent without it', async () => {
   const form = { 'content-type': 'application/x-www-form-urlencoded' };
   const signIn = async (headers: Record<string, string>) => {
-    const reply = await ask(
-      guarded,
-      'POST',
-      '/_session',
-      { ...form, ...headers },
-      'name=root&password=secret',
-    );
+    const reply = await ask(guarded, 'POST', '/_session', { ...form, ...headers }, 'name=root&password=secret');
     return reply.headers['set-cookie']?.[0];
   };
   expect(await signIn({})).not.toContain('Secure');

@@ -16,8 +16,7 @@ beforeEach(async () => {
   number += 1;
   db = `/db${number}`;
   await app.request('PUT', db);
-  for (const id of ['a', 'b', 'c'])
-    await app.request('PUT', `${db}/${id}`, { kind: id === 'b' ? 'odd' : 'even' });
+  for (const id of ['a', 'b', 'c']) await app.request('PUT', `${db}/${id}`, { kind: id === 'b' ? 'odd' : 'even' });
 });
 
 afterAll(async () => {
@@ -56,9 +55,7 @@ test('a selector may come with the fields that are wanted of documents', async (
   await app.request('PUT', `${db}/deep`, { kind: 'deep', a: { b: 1, c: 2 }, d: [1] });
   const selected = async (fields: unknown) =>
     app.request('POST', path, { selector: { kind: { $in: ['odd', 'deep'] } }, fields });
-  const documents = (await selected(['kind', 'a.b', 'none'])).json.results.map(
-    (row: { doc: object }) => row.doc,
-  );
+  const documents = (await selected(['kind', 'a.b', 'none'])).json.results.map((row: { doc: object }) => row.doc);
   expect(documents).toEqual([{ kind: 'odd' }, { kind: 'deep', a: { b: 1 } }]);
   expect((await selected([])).json.results[0].doc).toMatchObject({ _id: 'b', kind: 'odd' });
   expect((await selected('kind')).status).toBe(400);
@@ -102,9 +99,7 @@ test('every leaf is named where asked for, and sequences only at intervals', asy
   const all = (await get('?style=all_docs&conflicts=true&include_docs=true')).json.results.at(-1);
   expect(all.changes).toEqual([{ rev: '2-y' }, { rev: '2-x' }]);
   expect(all.doc._conflicts).toEqual(['2-x']);
-  const sequences = (await get('?seq_interval=2')).json.results.map(
-    (row: { seq: string | null }) => row.seq !== null,
-  );
+  const sequences = (await get('?seq_interval=2')).json.results.map((row: { seq: string | null }) => row.seq !== null);
   expect(sequences).toEqual([true, false, true, false]);
 });
 
@@ -154,13 +149,10 @@ test('a feed with no time to wait tells how far it looked, also where its filter
   expect(reply.json).toEqual({ results: [], last_seq, pending: 0 });
 });
 
-test.each([2 ** 31, Number.MAX_SAFE_INTEGER])(
-  'a heartbeat every %d ms is none in the next moment',
-  async (ms) => {
-    const quiet = await get(`?feed=continuous&since=now&heartbeat=${ms}&timeout=100`);
-    expect(quiet.text).toMatch(/^\{"last_seq":/);
-  },
-);
+test.each([2 ** 31, Number.MAX_SAFE_INTEGER])('a heartbeat every %d ms is none in the next moment', async (ms) => {
+  const quiet = await get(`?feed=continuous&since=now&heartbeat=${ms}&timeout=100`);
+  expect(quiet.text).toMatch(/^\{"last_seq":/);
+});
 
 test('a long poll passes over changes that its filter leaves out', async () => {
   const { last_seq } = (await get('')).json;

@@ -65,9 +65,7 @@ it('a closed node has no timer and no connection, whatever its clients were doin
   };
   const upload = 'HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n';
   const clients = await Promise.all([
-    send(
-      'GET /shop/_changes?feed=continuous&heartbeat=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n',
-    ),
+    send('GET /shop/_changes?feed=continuous&heartbeat=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n'),
     send(`PUT /shop/lamp ${upload}Expect: 100-continue\r\n\r\n`),
     send(`PUT /nowhere/lamp ${upload}\r\n{`),
     send('no HTTP\r\n\r\n'),

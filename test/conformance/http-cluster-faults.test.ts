@@ -110,21 +110,18 @@ async function promoteAndWait(path: string, body: object | undefined, hasCome: (
 it.each([
   ['', { node: 'n1' }],
   ['?node=n1', undefined],
-])(
-  'a node that is told to lead while it is paused has not heard it when it goes on: %s',
-  async (path, body) => {
-    play = () => undefined;
-    const answered = await promoteAndWait(path, body, (text) => text.endsWith('\r\n\r\n'));
-    expect(answered).toEqual({
-      ...{ error: '503 service_unavailable', outcome: 'did_not_happen' },
-      reason: 'n1 does not answer; nothing was changed, and it will not stand for it later.',
-    });
-    // Its whole request has come by then, but for what is to be done: that is told to one who asks.
-    await expect.poll(() => sockets.size).toBe(0);
-    expect(received).toMatch(/^expect: 100-continue\r$/im);
-    expect(received).toMatch(/\r\n\r\n$/);
-  },
-);
+])('a node that is told to lead while it is paused has not heard it when it goes on: %s', async (path, body) => {
+  play = () => undefined;
+  const answered = await promoteAndWait(path, body, (text) => text.endsWith('\r\n\r\n'));
+  expect(answered).toEqual({
+    ...{ error: '503 service_unavailable', outcome: 'did_not_happen' },
+    reason: 'n1 does not answer; nothing was changed, and it will not stand for it later.',
+  });
+  // Its whole request has come by then, but for what is to be done: that is told to one who asks.
+  await expect.poll(() => sockets.size).toBe(0);
+  expect(received).toMatch(/^expect: 100-continue\r$/im);
+  expect(received).toMatch(/\r\n\r\n$/);
+});
 
 it('a node that has heard that it is to lead, and says nothing, is not waited for without end', async () => {
   play = (socket, text) => text.endsWith('\r\n\r\n') && socket.write('HTTP/1.1 100 Continue\r\n\r\n');

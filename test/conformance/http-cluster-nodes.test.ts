@@ -382,9 +382,7 @@ describe('/metrics', () => {
     const { status, text, headers } = await leader.app.request('GET', '/metrics');
     expect([status, headers.get('content-type')]).toEqual([200, 'text/plain; version=0.0.4; charset=utf-8']);
     for (const line of text.trimEnd().split('\n')) {
-      expect(line).toMatch(
-        /^(# (HELP|TYPE) tercet_\w+ \S.*|tercet_\w+(\{\w+="[^"]*"(,\w+="[^"]*")*\})? [\d.e+-]+)$/,
-      );
+      expect(line).toMatch(/^(# (HELP|TYPE) tercet_\w+ \S.*|tercet_\w+(\{\w+="[^"]*"(,\w+="[^"]*")*\})? [\d.e+-]+)$/);
     }
     for (const line of [
       'tercet_info{node="n1",version="0.1.0"} 1',

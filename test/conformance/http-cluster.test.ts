@@ -41,11 +41,7 @@ async function onLeader(path: string) {
 
 describe('a write at a follower', () => {
   it('is made by the leader, whose answer the client gets', async () => {
-    const {
-      status,
-      json: written,
-      headers,
-    } = await follower.app.request('PUT', '/ledger/e1', { a: 1 }, root);
+    const { status, json: written, headers } = await follower.app.request('PUT', '/ledger/e1', { a: 1 }, root);
     expect(status).toBe(201);
     expect(written).toMatchObject({ ok: true, id: 'e1' });
     expect(headers.get('etag')).toBe(`"${written.rev}"`);
@@ -101,8 +97,7 @@ describe('a write at a follower', () => {
     expect(whole.status).toBe(201);
     const stream = new ReadableStream({
       start: (controller) => {
-        for (let at = 0; at < content.length; at += 100_000)
-          controller.enqueue(content.subarray(at, at + 100_000));
+        for (let at = 0; at < content.length; at += 100_000) controller.enqueue(content.subarray(at, at + 100_000));
         controller.close();
       },
     });
@@ -207,11 +202,7 @@ describe('a write that finds no leader', () => {
       json: refused,
       headers,
     } = await follower.outwait(() => follower.app.request('PUT', '/ledger/none', {}, root));
-    expect([status, refused.error, headers.get('tercet-write')]).toEqual([
-      503,
-      'no_leader',
-      'did_not_happen',
-    ]);
+    expect([status, refused.error, headers.get('tercet-write')]).toEqual([503, 'no_leader', 'did_not_happen']);
   });
 
   it('is told at once, as a read is, that the node was removed, and what to do', async () => {
@@ -247,11 +238,7 @@ describe('a write that finds no leader', () => {
       json: refused,
       headers,
     } = await follower.outwait(() => follower.app.request('PUT', '/ledger/loop', {}, root));
-    expect([status, refused.error, headers.get('tercet-write')]).toEqual([
-      503,
-      'not_leader',
-      'did_not_happen',
-    ]);
+    expect([status, refused.error, headers.get('tercet-write')]).toEqual([503, 'not_leader', 'did_not_happen']);
     expect(headers.get('tercet-leader')).toBe(leader.app.url);
   });
 
@@ -283,11 +270,7 @@ describe('a write that finds no leader', () => {
   it('is told where to go where followers do not forward', async () => {
     follower.group.followerWrites = 'refuse';
     const { status, json: refused, headers } = await follower.app.request('PUT', '/ledger/refused', {}, root);
-    expect([status, refused.error, headers.get('tercet-write')]).toEqual([
-      503,
-      'not_leader',
-      'did_not_happen',
-    ]);
+    expect([status, refused.error, headers.get('tercet-write')]).toEqual([503, 'not_leader', 'did_not_happen']);
     expect(headers.get('tercet-leader')).toBe(leader.app.url);
     expect((await onLeader('/ledger/refused')).status).toBe(404);
   });

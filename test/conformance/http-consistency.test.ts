@@ -73,10 +73,7 @@ describe('a read', () => {
 
   it('may be as old as it says, and is brought up to date where it would be older', async () => {
     group.stalenessMs = 99.5;
-    expect(await read('?consistency=bounded&max_staleness_ms=100')).toEqual([
-      200,
-      'bounded;staleness-ms=100',
-    ]);
+    expect(await read('?consistency=bounded&max_staleness_ms=100')).toEqual([200, 'bounded;staleness-ms=100']);
     expect(group.barriers.count).toBe(0);
     group.stalenessMs = 101;
     expect(await read('?consistency=bounded&max_staleness_ms=100')).toEqual([200, 'linearizable;by=lease']);
@@ -190,11 +187,7 @@ describe('a read', () => {
   it('of a database without a leader is as ever', async () => {
     group.confirmedBy = undefined;
     const { status, headers } = await app.request('GET', '/notes/_all_docs?consistency=linearizable');
-    expect([status, headers.get('tercet-consistency'), headers.get('tercet-position')]).toEqual([
-      200,
-      null,
-      null,
-    ]);
+    expect([status, headers.get('tercet-consistency'), headers.get('tercet-position')]).toEqual([200, null, null]);
     expect(group.barriers.count).toBe(0);
   });
 
@@ -220,11 +213,7 @@ describe('a read at a node that has no part in the group because its disk is ful
 
   it.each([
     ['/ledger', 'consistency_unavailable', /whether this node is current\. No leader .* A weaker `cons/],
-    [
-      '/ledger?consistency=bounded&max_staleness_ms=1',
-      'consistency_unavailable',
-      /of unknown age\. No leader /,
-    ],
+    ['/ledger?consistency=bounded&max_staleness_ms=1', 'consistency_unavailable', /of unknown age\. No leader /],
     ['/unheard', 'no_leader', /whether there is such a database: no leader /],
   ])('says that, and whom to ask: %s', async (path, error, reason) => {
     const { status, json } = await full.app.request('GET', path);
@@ -237,9 +226,7 @@ describe('a read at a node that has no part in the group because its disk is ful
 
   it('says that of a position that it has not got to as well', async () => {
     const { json } = await full.app.request('GET', '/ledger', undefined, { 'tercet-after': '4-101' });
-    expect(json.reason).toMatch(
-      /^This node has not got as far as Tercet-After says\. .* The disk .* ask another node/,
-    );
+    expect(json.reason).toMatch(/^This node has not got as far as Tercet-After says\. .* The disk .* ask another node/);
   });
 });
 
@@ -255,9 +242,7 @@ describe('a write', () => {
     const query = 'ack=sync&on_timeout=degrade&ack_timeout_ms=250&receipt=true';
     const { status, headers } = await app.request('POST', `/ledger?${query}`, {});
     expect(status).toBe(201);
-    expect(group.acksWished).toEqual([
-      { policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 250 },
-    ]);
+    expect(group.acksWished).toEqual([{ policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 250 }]);
     expect(JSON.parse(headers.get('tercet-receipt')!)).toEqual({
       ...{
         met: true,
@@ -305,11 +290,7 @@ describe('a write', () => {
     ledger.edit = () => Promise.reject(failure('write_outcome_unknown', 'The acknowledgement did not come.'));
     const { status, json, headers } = await app.request('POST', '/ledger', {});
     ledger.edit = edit;
-    expect([status, json.error, headers.get('tercet-write')]).toEqual([
-      503,
-      'write_outcome_unknown',
-      'unknown',
-    ]);
+    expect([status, json.error, headers.get('tercet-write')]).toEqual([503, 'write_outcome_unknown', 'unknown']);
   });
 
   it.each([

@@ -16,8 +16,7 @@ let clients: Socket[] = [];
 
 const as = (name: string) => `Authorization: Basic ${Buffer.from(`${name}:secret`).toString('base64')}`;
 const get = (name: string, path: string) => rawRequest('GET', path, [as(name)], '');
-const put = (name: string, path: string, body = {}) =>
-  jsonRequest('PUT', path, JSON.stringify(body), [as(name)]);
+const put = (name: string, path: string, body = {}) => jsonRequest('PUT', path, JSON.stringify(body), [as(name)]);
 const isOpen = (client: Socket) => !client.readableEnded && !client.destroyed;
 
 async function start(limits: NonNullable<TestAppOptions['limits']>): Promise<void> {
@@ -53,9 +52,7 @@ async function refusals(limit: string): Promise<number> {
   let text = '';
   client!.on('data', (chunk) => (text += chunk));
   await once(client!, 'end');
-  return Number(
-    new RegExp(`tercet_limit_refusals_total\\{.*limit="${limit}".*\\} (\\d+)`).exec(text)?.[1] ?? 0,
-  );
+  return Number(new RegExp(`tercet_limit_refusals_total\\{.*limit="${limit}".*\\} (\\d+)`).exec(text)?.[1] ?? 0);
 }
 
 test.each([
@@ -70,9 +67,7 @@ test.each([
   await crowd(2 * connectionsMax, request, isAnswered);
   expect((await sendRaw(app.port, rawRequest('GET', '/livez', [], '')))?.status).toBe(200);
   const proof = provePeer(secret, 'n2', { method: 'GET', target: '/db' }, Date.now());
-  expect((await sendRaw(app.port, rawRequest('GET', '/db', [`Tercet-Peer: ${proof}`], '')))?.status).toBe(
-    200,
-  );
+  expect((await sendRaw(app.port, rawRequest('GET', '/db', [`Tercet-Peer: ${proof}`], '')))?.status).toBe(200);
   expect((await sendRaw(app.port, put('anna', '/db/note')))?.status).toBe(201);
   expect(await refusals('connectionsMax')).toBeGreaterThanOrEqual(connectionsMax);
   expect(settled.filter(isOpen)).toHaveLength(settled.length);

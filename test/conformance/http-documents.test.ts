@@ -107,9 +107,7 @@ test('the base revision may come by query or If-Match, which must agree', async 
   expect(third.status).toBe(201);
   const odd = await app.request('PUT', `${db}/a?rev=${third.json.rev}`, {}, { 'if-match': '"1-a"' });
   expect([odd.status, odd.json.reason]).toEqual([400, 'Document rev and etag have different values']);
-  expect((await app.request('DELETE', `${db}/a`, undefined, { 'if-match': third.json.rev })).status).toBe(
-    200,
-  );
+  expect((await app.request('DELETE', `${db}/a`, undefined, { 'if-match': third.json.rev })).status).toBe(200);
 });
 
 test('a reader that has the revision is told so, and HEAD has the same headers', async () => {
@@ -215,13 +213,7 @@ test('COPY takes body and attachments along, onto a new or a named revision', as
 
 test('rows of a bulk write stand or fall alone, in the order of the request', async () => {
   const rev = await put('a', {});
-  const docs = [
-    { _id: 'a' },
-    { _id: 'b', x: 1 },
-    { y: 1 },
-    { _id: 'a', _rev: rev },
-    { _id: '_local/l', z: 1 },
-  ];
+  const docs = [{ _id: 'a' }, { _id: 'b', x: 1 }, { y: 1 }, { _id: 'a', _rev: rev }, { _id: '_local/l', z: 1 }];
   const reply = await app.request('POST', `${db}/_bulk_docs`, { docs });
   expect(reply.status).toBe(201);
   expect(reply.json).toMatchObject([
@@ -235,13 +227,7 @@ test('rows of a bulk write stand or fall alone, in the order of the request', as
 
 test('_bulk_get answers each wanted revision where it stands', async () => {
   await makeConflict();
-  const docs = [
-    { id: 'c', rev: '2-a' },
-    { id: 'c' },
-    { id: 'c', rev: '1-0' },
-    { id: 'none' },
-    { id: 'c', rev: 'x' },
-  ];
+  const docs = [{ id: 'c', rev: '2-a' }, { id: 'c' }, { id: 'c', rev: '1-0' }, { id: 'none' }, { id: 'c', rev: 'x' }];
   const reply = await app.request('POST', `${db}/_bulk_get?revs=true`, { docs });
   const found = reply.json.results.map((row: { id: string; docs: object[] }) => row.docs[0]);
   expect(found).toMatchObject([

@@ -18,9 +18,7 @@ afterAll(async () => {
 it('a bulk write that fails behind its _local documents is not taken for one that was not begun', async () => {
   node.group.refusal = failure('not_leader');
   const post = async (...docs: object[]) => {
-    const { status, headers } = await node.outwait(() =>
-      node.app.request('POST', '/ledger/_bulk_docs', { docs }),
-    );
+    const { status, headers } = await node.outwait(() => node.app.request('POST', '/ledger/_bulk_docs', { docs }));
     return [status, headers.get('tercet-write'), headers.has('tercet-leader')];
   };
   expect(await post({ _id: 'x' })).toEqual([503, 'did_not_happen', true]);
@@ -32,12 +30,7 @@ it('what a request wants of its own write also counts for local documents, purge
   const { acksWished } = node.group;
   const wishes = async (method: string, path: string, body?: unknown, headers?: Record<string, string>) => {
     acksWished.length = 0;
-    const { status } = await node.app.request(
-      method,
-      `/ledger/${path}ack=sync&on_timeout=degrade`,
-      body,
-      headers,
-    );
+    const { status } = await node.app.request(method, `/ledger/${path}ack=sync&on_timeout=degrade`, body, headers);
     return [status, ...acksWished.map((wish) => `${wish?.policy} ${wish?.onTimeout}`)];
   };
   const wished = 'sync degrade';

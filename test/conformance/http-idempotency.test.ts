@@ -85,12 +85,7 @@ describe('a request with an Idempotency-Key', () => {
     await app.request('POST', '/notes/_bulk_docs', { docs, new_edits: false });
     const edit = () => keyed('PUT', '/notes/sides', { _rev: docs[0]!._rev, n: 1 }, 'edit of a side');
     const { json } = await edit();
-    const [gone, goneAgain] = await twice(
-      'DELETE',
-      `/notes/sides?rev=${json.rev}`,
-      undefined,
-      'end of a side',
-    );
+    const [gone, goneAgain] = await twice('DELETE', `/notes/sides?rev=${json.rev}`, undefined, 'end of a side');
     expect([gone![0], goneAgain]).toEqual([200, gone]);
     expect((await edit()).json).toEqual(json);
   });

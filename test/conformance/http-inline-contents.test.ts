@@ -24,10 +24,7 @@ afterAll(async () => {
 
 function photo(seed: number, length = photoBytes): Buffer {
   const noise = createHash('sha512').update(`${seed}`).digest();
-  return Buffer.concat(Array.from({ length: Math.ceil(length / noise.length) }, () => noise)).subarray(
-    0,
-    length,
-  );
+  return Buffer.concat(Array.from({ length: Math.ceil(length / noise.length) }, () => noise)).subarray(0, length);
 }
 
 function withPhoto(seed: number) {

@@ -176,9 +176,7 @@ test('updates of databases are told, and a long poll waits for the next', async 
 
 test('settings are read and changed', async () => {
   const security = { admins: { names: ['a'], roles: [] }, members: { names: [], roles: ['r'] } };
-  expect(
-    (await app.request('PUT', '/db/_security', { ...security, members: { roles: ['r'] } })).json.ok,
-  ).toBe(true);
+  expect((await app.request('PUT', '/db/_security', { ...security, members: { roles: ['r'] } })).json.ok).toBe(true);
   expect((await app.request('GET', '/db/_security')).json).toEqual(security);
   for (const name of ['_revs_limit', '_purged_infos_limit']) {
     expect((await app.request('PUT', `/db/${name}`, '7')).json).toEqual({ ok: true });

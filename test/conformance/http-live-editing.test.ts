@@ -190,9 +190,7 @@ describe('a live document', () => {
     const clashes = () => [...notes.values()].map((note) => (note as typeof clash).sides.toSorted());
     const clash = { sides: both };
     await expect.poll(clashes).toEqual([both]);
-    await expect
-      .poll(async () => (await stored('plan')).text)
-      .toMatch(/^Monday\nLunch at (one two|two one)$/);
+    await expect.poll(async () => (await stored('plan')).text).toMatch(/^Monday\nLunch at (one two|two one)$/);
     const shown = async () => (await app.request('GET', '/pages/_collaborate/plan')).json.clashes.length;
     await expect.poll(shown).toBe(1);
     for (const key of notes.keys()) notes.delete(key);
@@ -342,8 +340,7 @@ describe('who may edit', () => {
 
   it('is decided by functions of design documents, and readers see what others type', async () => {
     const { app, edit } = await withUsers();
-    const rule =
-      "function (doc, old, user) { if (user.name === 'eve') throw { forbidden: 'Eve only reads.' }; }";
+    const rule = "function (doc, old, user) { if (user.name === 'eve') throw { forbidden: 'Eve only reads.' }; }";
     await app.request('PUT', '/pages/_design/rules', { validate_doc_update: rule }, basic('root'));
     const [ann, eve] = [edit('home', { headers: basic('ann') }), edit('home', { headers: basic('eve') })];
     const told = vi.spyOn(console, 'warn').mockImplementation(() => {});

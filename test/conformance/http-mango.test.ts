@@ -90,16 +90,13 @@ describe('a query', () => {
       (await find(path, { ...query, execution_stats: true })).json.execution_stats.total_docs_examined;
     expect(await docsRead({ selector: { year: { $gt: 1595, $ne: 1819 } }, skip: 2 })).toBe(1);
     expect(await docsRead({ selector: { _id: { $gt: 'a' } }, skip: 4 })).toBe(2);
-    expect(
-      await docsRead({ selector: { year: { $gte: 1815 }, pages: 426 }, use_index: 'year', skip: 1 }),
-    ).toBe(5);
+    expect(await docsRead({ selector: { year: { $gte: 1815 }, pages: 426 }, use_index: 'year', skip: 1 })).toBe(5);
   });
 
   test('reads of an index only what may match', async () => {
     const path = await library(...indexes);
     const counts = async (selector: object) => {
-      const { execution_stats: stats, warning } = (await find(path, { selector, execution_stats: true }))
-        .json;
+      const { execution_stats: stats, warning } = (await find(path, { selector, execution_stats: true })).json;
       return [stats.total_keys_examined, stats.total_docs_examined, stats.results_returned, warning];
     };
     expect(await counts({ year: { $in: [1595, 1870] } })).toEqual([2, 2, 2, undefined]);
@@ -109,11 +106,7 @@ describe('a query', () => {
 
   test('shows the fields that it names, and numbers as they were written', async () => {
     const path = await library(['year']);
-    await app.request(
-      'PUT',
-      `${path}/long`,
-      '{"year":1,"isbn":12345678901234567890,"by":{"name":"N","born":2}}',
-    );
+    await app.request('PUT', `${path}/long`, '{"year":1,"isbn":12345678901234567890,"by":{"name":"N","born":2}}');
     const { text } = await find(path, { selector: { year: 1 }, fields: ['isbn', 'by.name', 'none'] });
     expect(text).toContain('{"isbn":12345678901234567890,"by":{"name":"N"}}');
   });
@@ -174,8 +167,7 @@ describe('a sort', () => {
     const query = { selector: { kind: 'novel' }, sort: ['pages'] };
     const { json, status } = await find(path, query);
     expect([status, json.error]).toEqual([400, 'no_usable_index']);
-    const [, method = '', target = '', body = ''] =
-      /Create it with (\w+) (\S+) (.*)$/.exec(json.reason) ?? [];
+    const [, method = '', target = '', body = ''] = /Create it with (\w+) (\S+) (.*)$/.exec(json.reason) ?? [];
     expect((await app.request(method, target, JSON.parse(body))).json.result).toBe('created');
     expect(await idsOf(path, query)).toEqual(['nautilus', 'moby', 'ivanhoe', 'emma']);
   });
@@ -184,19 +176,9 @@ describe('a sort', () => {
 describe('a bookmark', () => {
   test.each([
     ['an index', [['year']], { year: { $gt: 0 } }, ['atlas', 'emma', 'ivanhoe', 'odes', 'moby', 'nautilus']],
-    [
-      'several places',
-      [['year']],
-      { year: { $in: [1595, 1819, 1870] } },
-      ['atlas', 'ivanhoe', 'odes', 'nautilus'],
-    ],
+    ['several places', [['year']], { year: { $in: [1595, 1819, 1870] } }, ['atlas', 'ivanhoe', 'odes', 'nautilus']],
     ['all documents', [], { year: { $gt: 1_800 } }, ['emma', 'ivanhoe', 'moby', 'nautilus', 'odes']],
-    [
-      'two indexes',
-      [['year'], ['pages']],
-      { $or: [{ year: 1819 }, { pages: 107 }] },
-      ['atlas', 'ivanhoe', 'odes'],
-    ],
+    ['two indexes', [['year'], ['pages']], { $or: [{ year: 1819 }, { pages: 107 }] }, ['atlas', 'ivanhoe', 'odes']],
   ])('goes on through %s, also when the last document is gone', async (_what, indexes, selector, ids) => {
     for (const direction of ['asc', 'desc']) {
       const path = await library(...indexes);
@@ -283,10 +265,7 @@ test('an answer for which all documents were read shows the request that creates
   const path = await library(['year']);
   const ask = (selector: object) => app.request('POST', `${path}/_find`, { selector });
   const served = await ask({ year: 1819 });
-  expect([served.json.missing_indexes, served.headers.get('Tercet-Missing-Index')]).toEqual([
-    undefined,
-    null,
-  ]);
+  expect([served.json.missing_indexes, served.headers.get('Tercet-Missing-Index')]).toEqual([undefined, null]);
   const unserved = await ask({ 제목: 'x' });
   expect(unserved.json.missing_indexes).toEqual([`POST ${path}/_index {"index":{"fields":["제목"]}}`]);
   const [, method = '', target = '', body = ''] =
@@ -333,10 +312,7 @@ describe('an index', () => {
 
   test('gets the same name wherever it is made, and is deleted alone or with others', async () => {
     const path = await library();
-    const [first, second] = [
-      await index(path, { fields: ['a'] }),
-      await index(await library(), { fields: ['a'] }),
-    ];
+    const [first, second] = [await index(path, { fields: ['a'] }), await index(await library(), { fields: ['a'] })];
     expect(first.json).toEqual(second.json);
     for (const name of ['x', 'y']) await index(path, { fields: [name] }, { ddoc: 'pair', name });
     for (const target of ['pair/json/x', '_design/pair/json/y']) {
@@ -432,9 +408,11 @@ describe.each(['with', 'without'])('%s an index, texts that collate alike are eq
 
   beforeAll(async () => {
     path = await library(...(way === 'with' ? [['city'], ['cities']] : []));
-    const docs = Object.entries({ composed, decomposed, hyphen: 'Ba\u00adsel', plain: 'Basel' }).map(
-      ([_id, city]) => ({ _id, city, cities: [city] }),
-    );
+    const docs = Object.entries({ composed, decomposed, hyphen: 'Ba\u00adsel', plain: 'Basel' }).map(([_id, city]) => ({
+      _id,
+      city,
+      cities: [city],
+    }));
     await app.request('POST', `${path}/_bulk_docs`, {
       docs: [...docs, { _id: composed }, { _id: decomposed }],
     });

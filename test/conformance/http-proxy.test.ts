@@ -29,9 +29,7 @@ beforeAll(async () => {
         return;
       }
       const parts: Buffer[] = [];
-      reply
-        .on('data', (part: Buffer) => parts.push(part))
-        .on('end', () => response.end(Buffer.concat(parts)));
+      reply.on('data', (part: Buffer) => parts.push(part)).on('end', () => response.end(Buffer.concat(parts)));
     });
     onward.on('error', () => response.destroy());
     response.on('close', () => onward.destroy());
@@ -56,24 +54,21 @@ test('a page that came through the proxy writes through it, and pages of others 
   expect([await create('http://elsewhere.example'), await create(origin)]).toEqual([403, 201]);
 });
 
-test.each(['continuous', 'eventsource', 'longpoll'])(
-  'a row of a %s feed does not wait for the next',
-  async (feed) => {
-    const path = `${origin}/${feed}`;
-    await fetch(path, { method: 'PUT', headers: { authorization } });
-    const stop = new AbortController();
-    const { signal } = stop;
-    const answer = await fetch(`${path}/_changes?feed=${feed}&heartbeat=60000`, {
-      headers: { authorization },
-      signal,
-    });
-    await fetch(`${path}/news`, { method: 'PUT', headers: { authorization }, body: '{}' });
-    let text = '';
-    for await (const part of answer.body ?? []) {
-      text += Buffer.from(part).toString();
-      if (text.includes('"id":"news"')) break;
-    }
-    expect(text).toContain('"id":"news"');
-    stop.abort();
-  },
-);
+test.each(['continuous', 'eventsource', 'longpoll'])('a row of a %s feed does not wait for the next', async (feed) => {
+  const path = `${origin}/${feed}`;
+  await fetch(path, { method: 'PUT', headers: { authorization } });
+  const stop = new AbortController();
+  const { signal } = stop;
+  const answer = await fetch(`${path}/_changes?feed=${feed}&heartbeat=60000`, {
+    headers: { authorization },
+    signal,
+  });
+  await fetch(`${path}/news`, { method: 'PUT', headers: { authorization }, body: '{}' });
+  let text = '';
+  for await (const part of answer.body ?? []) {
+    text += Buffer.from(part).toString();
+    if (text.includes('"id":"news"')) break;
+  }
+  expect(text).toContain('"id":"news"');
+  stop.abort();
+});

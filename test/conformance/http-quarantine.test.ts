@@ -13,8 +13,7 @@ let db = '';
 let live = '';
 let dead = '';
 
-const request = (method: string, path: string, body?: unknown) =>
-  app.request(method, `${db}${path}`, body, admin);
+const request = (method: string, path: string, body?: unknown) => app.request(method, `${db}${path}`, body, admin);
 
 beforeAll(async () => {
   app = await startTestApp({ admins: { root: 'secret' } });
@@ -125,9 +124,7 @@ test('a list is read in pages', async () => {
   const first = (await request('GET', '/_quarantine?limit=1')).json;
   expect(first).toMatchObject({ total: 2, rows: [{ rev: `2-${other}` }] });
   const after = encodeURIComponent(JSON.stringify(['memo', `2-${other}`]));
-  expect((await request('GET', `/_quarantine?after=${after}`)).json.rows).toMatchObject([
-    { rev: `2-${old}` },
-  ]);
+  expect((await request('GET', `/_quarantine?after=${after}`)).json.rows).toMatchObject([{ rev: `2-${old}` }]);
   expect((await request('GET', '/_quarantine?limit=0')).json).toEqual({ total: 2, rows: [] });
 });
 

@@ -27,11 +27,7 @@ afterEach(async () => {
 });
 
 /** Sends on a connection that it keeps. */
-function client(): (
-  method: string,
-  path: string,
-  body?: string,
-) => Promise<[number, string | undefined, string]> {
+function client(): (method: string, path: string, body?: string) => Promise<[number, string | undefined, string]> {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   agents.push(agent);
   return async (method, path, body) => {

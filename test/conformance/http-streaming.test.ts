@@ -43,35 +43,27 @@ test.each([
   ['/big/_all_docs?include_docs=true', 'GET', ''],
   ['/big/_changes?include_docs=true', 'GET', ''],
   ['/big/_changes?include_docs=true&feed=continuous', 'GET', ''],
-  [
-    '/big/_bulk_get',
-    'POST',
-    JSON.stringify({ docs: Array.from({ length: documents }, (_, n) => ({ id: `d${n}` })) }),
-  ],
+  ['/big/_bulk_get', 'POST', JSON.stringify({ docs: Array.from({ length: documents }, (_, n) => ({ id: `d${n}` })) })],
   ['/db/with/attachment', 'GET', ''],
   ['/db/with?attachments=true', 'GET', ''],
-])(
-  '%s waits for a client that does not read, and is freed when the client leaves',
-  async (path, method, body) => {
-    const accepted = new Promise<Socket>((resolve) => app.server.once('connection', resolve));
-    const client = createConnection({ host: '127.0.0.1', port: app.port });
-    client.pause();
-    const head = `Host: localhost\r\nContent-Type: application/json\r\nContent-Length: ${body.length}`;
-    client.write(`${method} ${path} HTTP/1.1\r\n${head}\r\n\r\n${body}`);
-    const socket = await accepted;
-    await until(() => socket.writableNeedDrain);
-    // What the kernel does not take stays with the node: one write or two, never the rest of the answer.
-    expect(socket.writableLength).toBeLessThan(1_000_000);
-    client.destroy();
-    await until(() => socket.destroyed);
-  },
-);
+])('%s waits for a client that does not read, and is freed when the client leaves', async (path, method, body) => {
+  const accepted = new Promise<Socket>((resolve) => app.server.once('connection', resolve));
+  const client = createConnection({ host: '127.0.0.1', port: app.port });
+  client.pause();
+  const head = `Host: localhost\r\nContent-Type: application/json\r\nContent-Length: ${body.length}`;
+  client.write(`${method} ${path} HTTP/1.1\r\n${head}\r\n\r\n${body}`);
+  const socket = await accepted;
+  await until(() => socket.writableNeedDrain);
+  // What the kernel does not take stays with the node: one write or two, never the rest of the answer.
+  expect(socket.writableLength).toBeLessThan(1_000_000);
+  client.destroy();
+  await until(() => socket.destroyed);
+});
 
 test('clients that vanish at any moment of any request leave nothing behind', async () => {
   const body = '{"a":1}';
   const requests = [
-    (n: number) =>
-      `PUT /db/v${n} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+    (n: number) => `PUT /db/v${n} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
     (n: number) => `PUT /db/w${n}/f HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nabc`,
     (n: number) =>
       `PUT /db/z${n}/f HTTP/1.1\r\nHost: localhost\r\nContent-Encoding: gzip\r\nContent-Length: 100\r\n\r\nabc`,
@@ -164,9 +156,7 @@ test.each([
 ])('%s with Accept-Encoding %j: compressed %s', async (path, encoding, isCompressed) => {
   const { head } = await rawAnswer(path, encoding);
   expect(/\r\ncontent-encoding: gzip/i.test(head)).toBe(isCompressed);
-  expect(
-    (await app.request('GET', path, undefined, { 'accept-encoding': encoding || 'identity' })).status,
-  ).toBe(200);
+  expect((await app.request('GET', path, undefined, { 'accept-encoding': encoding || 'identity' })).status).toBe(200);
 });
 
 test('compressed and plain answers say the same', async () => {
@@ -180,11 +170,7 @@ test('compressed and plain answers say the same', async () => {
 test('HEAD of a list has the head alone', async () => {
   for (const path of ['/big/_all_docs?include_docs=true', '/big/_changes', '/big/_changes?feed=continuous']) {
     const reply = await app.request('HEAD', path);
-    expect([reply.status, reply.text, reply.headers.get('content-type')]).toEqual([
-      200,
-      '',
-      'application/json',
-    ]);
+    expect([reply.status, reply.text, reply.headers.get('content-type')]).toEqual([200, '', 'application/json']);
   }
 });
 
@@ -204,8 +190,5 @@ test('an answer that fails half way is cut, not finished', async () => {
   expect([failed.status, failed.json.error]).toEqual([500, 'internal_server_error']);
   expect(failed.text).not.toContain('disk');
   database.allDocuments = original;
-  expect(app.defects.splice(0).map(String)).toEqual([
-    'Error: the disk went away',
-    'Error: the disk went away',
-  ]);
+  expect(app.defects.splice(0).map(String)).toEqual(['Error: the disk went away', 'Error: the disk went away']);
 });

@@ -34,9 +34,7 @@ const word = fc.constantFrom(
 );
 const lineEnd = fc.constantFrom('\n', '\r\n', '\r', '\n\n', '\u2028');
 const words = fc.array(word, { maxLength: 4 }).map((all) => all.join(''));
-const someText = fc
-  .array(fc.oneof(words, lineEnd), { maxLength: 14, size: 'max' })
-  .map((all) => all.join(''));
+const someText = fc.array(fc.oneof(words, lineEnd), { maxLength: 14, size: 'max' }).map((all) => all.join(''));
 const splices = fc.array(fc.tuple(fc.nat(200), fc.nat(3), fc.oneof(words, lineEnd)), {
   minLength: 1,
   maxLength: 4,
@@ -78,8 +76,7 @@ function documentIn({ app, edit }: World) {
     put,
     opened,
     expectText,
-    conflicts: async (): Promise<readonly string[]> =>
-      (await send('GET', `${id}?conflicts=true`))._conflicts ?? [],
+    conflicts: async (): Promise<readonly string[]> => (await send('GET', `${id}?conflicts=true`))._conflicts ?? [],
     /** Opens the document again with the text of the editor that was closed. */
     reconnect() {
       editor = edit(id, { doc: editor!.doc });
@@ -121,10 +118,7 @@ async function compact({ app }: World): Promise<void> {
   await expect.poll(async () => (await database.info()).compactRunning, soon).toBe(false);
 }
 
-async function openWith(
-  resolver: 'keep' | 'text' | 'last-write-wins',
-  pauseMs = limits.pauseMs,
-): Promise<World> {
+async function openWith(resolver: 'keep' | 'text' | 'last-write-wins', pauseMs = limits.pauseMs): Promise<World> {
   const world = await open({ limits: { ...limits, pauseMs, waitMsMax: pauseMs } });
   await world.app.databases.get('pages').setResolver(resolver);
   return world;
@@ -193,18 +187,14 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
     });
     const property = fc.asyncProperty(story, async ({ end, first, isOpen, turns }) => {
       const document = documentIn(world);
-      const lines = ['one', '둘', '三', 'vier', '🖐', 'шесть'].map(
-        (name, at) => `L${at} ${name} E${at}${end}`,
-      );
+      const lines = ['one', '둘', '三', 'vier', '🖐', 'шесть'].map((name, at) => `L${at} ${name} E${at}${end}`);
       let wanted = lines.join('');
       await (first === 'pictures' ? document.put(withPictures(lines)) : document[first]({ text: wanted }));
       if (isOpen) await document.opened();
       let device = await document.get();
       // Without a rule, the other writer would go on with the side that happens to win.
       const ordered =
-        resolver === 'text'
-          ? turns
-          : turns.toSorted((a, b) => Number(a.by === 'device') - Number(b.by === 'device'));
+        resolver === 'text' ? turns : turns.toSorted((a, b) => Number(a.by === 'device') - Number(b.by === 'device'));
       if (turns[0]?.by === 'device') await document.put({ ...device, text: wanted });
       for (const [count, { at, by, words }] of ordered.entries()) {
         const marks = at.map((line) => `E${by === 'device' ? line : line + 1}`);
@@ -401,10 +391,7 @@ describe('editors that have opened different revisions of a plain text on two no
   ])('wait at another node for their revision, if it is %s', async (_, own, others, text) => {
     const { moved, stayer, there } = await move(own, others, (shared) => shared.insert(0, 'My '));
     expect(await closeOf(moved)).toBe(1013);
-    expect([moved.read(), stayer.read()]).toEqual([
-      `My ${revisions[own]!.text}`,
-      revisions[others.at(-1)!]!.text,
-    ]);
+    expect([moved.read(), stayer.read()]).toEqual([`My ${revisions[own]!.text}`, revisions[others.at(-1)!]!.text]);
     await bring(there, own);
     for (const editor of [stayer, moved]) await expect.poll(editor.read, soon).toBe(text);
     await expect.poll(async () => (await there.stored('list')).text, soon).toBe(text);

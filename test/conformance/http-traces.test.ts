@@ -45,25 +45,16 @@ test.each([
   ['async', 1],
   ['semi-sync', 2],
   ['sync', 3],
-])(
-  'the trace of a write with ack=%s has the same disks before the answer as its receipt',
-  async (ack, least) => {
-    const { answer, events, reply, revision } = await traced(
-      at(1, `single-leader/${ack}?ack=${ack}&receipt=true`),
-    );
-    const confirmed = events
-      .slice(0, answer.id)
-      .filter(
-        ({ kind, message, node }) => node === 'n1' && (kind === 'persisted' || message?.kind === 'accepted'),
-      )
-      .map(({ from, node }) => from ?? node);
-    expect(confirmed.toSorted()).toEqual(
-      JSON.parse(reply.headers.get('tercet-receipt')!).durable_on.toSorted(),
-    );
-    expect(confirmed.length).toBeGreaterThanOrEqual(least);
-    expect(revision).toBe(reply.json.rev);
-  },
-);
+])('the trace of a write with ack=%s has the same disks before the answer as its receipt', async (ack, least) => {
+  const { answer, events, reply, revision } = await traced(at(1, `single-leader/${ack}?ack=${ack}&receipt=true`));
+  const confirmed = events
+    .slice(0, answer.id)
+    .filter(({ kind, message, node }) => node === 'n1' && (kind === 'persisted' || message?.kind === 'accepted'))
+    .map(({ from, node }) => from ?? node);
+  expect(confirmed.toSorted()).toEqual(JSON.parse(reply.headers.get('tercet-receipt')!).durable_on.toSorted());
+  expect(confirmed.length).toBeGreaterThanOrEqual(least);
+  expect(revision).toBe(reply.json.rev);
+});
 
 test('a write at a follower goes to the leader and back, in a frame or over HTTP', async () => {
   const url = at(3, `single-leader/${encodeURIComponent('쪽지 "1"/+')}?ack=async`);

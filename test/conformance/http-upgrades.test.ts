@@ -3,8 +3,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startTestApp, type TestApp } from './http-app.ts';
 
-const h2c =
-  'Host: localhost\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n';
+const h2c = 'Host: localhost\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n';
 const last = 'GET /db/a HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n';
 const statusesIn = (answers: string) => answers.match(/(?<=HTTP\/1\.1 )\d{3}/g);
 

@@ -47,8 +47,7 @@ afterAll(async () => {
 
 function ask(view: string, parameters: Readonly<Record<string, unknown>> = {}) {
   const query = Object.entries(parameters).map(
-    ([name, value]) =>
-      `${name}=${encodeURIComponent(name.endsWith('docid') ? String(value) : JSON.stringify(value))}`,
+    ([name, value]) => `${name}=${encodeURIComponent(name.endsWith('docid') ? String(value) : JSON.stringify(value))}`,
   );
   return app.request('GET', `/films/_design/by/_view/${view}?${query.join('&')}`);
 }
@@ -74,9 +73,7 @@ describe('rows', () => {
 
   test('bring along their documents, or those that they name', async () => {
     const { json } = await ask('years', { key: 1979, include_docs: true });
-    expect(json.rows).toEqual([
-      { id: 'alien', key: 1979, value: null, doc: expect.objectContaining(films[0]) },
-    ]);
+    expect(json.rows).toEqual([{ id: 'alien', key: 1979, value: null, doc: expect.objectContaining(films[0]) }]);
     const named = await ask('makers', { include_docs: true });
     expect(named.json.rows[0].doc).toMatchObject({ _id: 'ridley', name: 'Ridley Scott' });
   });
@@ -111,9 +108,9 @@ describe('reductions', () => {
       { key: 2000, value: 1 },
       { key: 1980, value: 1 },
     ]);
-    expect(
-      (await ask('tags', { group_level: 1, startkey: ['child'], endkey: ['child', {}] })).json.rows,
-    ).toEqual([{ key: ['child'], value: { sum: 3991, count: 2, min: 1988, max: 2003, sumsqr: 7964153 } }]);
+    expect((await ask('tags', { group_level: 1, startkey: ['child'], endkey: ['child', {}] })).json.rows).toEqual([
+      { key: ['child'], value: { sum: 3991, count: 2, min: 1988, max: 2003, sumsqr: 7964153 } },
+    ]);
     expect((await ask('decades', { keys: [1970, 1990, 1940], group: true })).json.rows).toEqual([
       { key: 1970, value: 2 },
       { key: 1940, value: 1 },
@@ -130,11 +127,7 @@ test.each([
   ['/films/_design/by/_view/years?reduce=true', 400, 'Reduce is invalid for map-only views.'],
   ['/films/_design/by/_view/years?group=true', 400, 'Invalid use of grouping on a map view.'],
   ['/films/_design/by/_view/tags?include_docs=true', 400, '`include_docs` is invalid for reduce'],
-  [
-    '/films/_design/by/_view/tags?keys=[1,2]',
-    400,
-    'Multi-key fetches for reduce views must use `group=true`',
-  ],
+  ['/films/_design/by/_view/tags?keys=[1,2]', 400, 'Multi-key fetches for reduce views must use `group=true`'],
   ['/films/_design/by/_view/years?startkey=2&endkey=1', 400, 'No rows can match your key range'],
   ['/films/_design/by/_view/years?key=a', 400, 'Invalid value for JSON parameter: key'],
   ['/films/_design/by/_view/years?update=never', 400, 'Invalid value for `update`.'],

@@ -49,12 +49,9 @@ test('the page has a strict policy and is never cached, and its files are compre
   expect(await packed.text()).toBe(await plain.text());
 });
 
-test.each(['..%2F..%2Fpackage.json', 'assets', 'none.js', 'a%00.js'])(
-  'the console has no file %s',
-  async (name) => {
-    expect((await get(`/_console/${name}`)).status).toBe(404);
-  },
-);
+test.each(['..%2F..%2Fpackage.json', 'assets', 'none.js', 'a%00.js'])('the console has no file %s', async (name) => {
+  expect((await get(`/_console/${name}`)).status).toBe(404);
+});
 
 test('a lone node without the console answers JSON to browsers, and has an overview', async () => {
   const node = await openNode({ memory: true, listen: false, console: false });
@@ -108,10 +105,7 @@ async function follow(headers = {}): Promise<() => string> {
   const answer = await get('/_cluster/events', { authorization, ...headers });
   expect(answer.headers.get('x-accel-buffering')).toBe('no');
   const pieces: Uint8Array[] = [];
-  const reading = answer.body!.pipeTo(
-    new WritableStream({ write: (piece) => void pieces.push(piece) }),
-    ending,
-  );
+  const reading = answer.body!.pipeTo(new WritableStream({ write: (piece) => void pieces.push(piece) }), ending);
   onTestFinished(async () => {
     ending.abort();
     await expect(reading).rejects.toThrow('aborted');

@@ -10,10 +10,7 @@ const soon = <Result>(check: () => Promise<Result>) => vi.waitFor(check, { timeo
 const docs = Array.from({ length: 20 }, (_, number) => ({ _id: `d${number}` }));
 const lasting = { continuous: true, checkpoint_interval: 100 };
 
-async function openOutside(
-  { onTestFinished }: TestContext,
-  admins?: Record<string, string>,
-): Promise<TercetNode> {
+async function openOutside({ onTestFinished }: TestContext, admins?: Record<string, string>): Promise<TercetNode> {
   const node = await openNode({
     memory: true,
     listen: '127.0.0.1:0',
@@ -27,9 +24,7 @@ async function openOutside(
 async function openCluster(context: TestContext, regions: typeof alone) {
   const nodes = await openNodes(context, regions, '/ledger');
   for (const { url } of nodes)
-    await until(
-      async () => (await call(url, 'GET', '/_replicator')).body.replication?.strategy === 'single-leader',
-    );
+    await until(async () => (await call(url, 'GET', '/_replicator')).body.replication?.strategy === 'single-leader');
   return nodes;
 }
 
@@ -92,9 +87,7 @@ test.for([
             doc_id?: string;
             node: string;
           }[][]) {
-            const running = rows
-              .filter(({ doc_id }) => doc_id)
-              .map(({ doc_id, node }) => `${doc_id} ${node}`);
+            const running = rows.filter(({ doc_id }) => doc_id).map(({ doc_id, node }) => `${doc_id} ${node}`);
             expect(running.toSorted()).toEqual(ids.map((id) => `${id} ${runner.name}`));
           }
         });
@@ -111,8 +104,7 @@ test.for([
     const counted = ids.filter(
       (id) => id.endsWith('-in') || id === 'ledger-out' || (id === 'notes-out' && regions === inRegions),
     );
-    for (const id of counted)
-      expect((await settledAt(n3, id)).revisions_checked, id).toBeLessThan(docs.length);
+    for (const id of counted) expect((await settledAt(n3, id)).revisions_checked, id).toBeLessThan(docs.length);
 
     await lead(nodes, n1);
     for (const name of names) await ok(n3.url, 'PUT', `/${name}-out/last`, {});
@@ -198,7 +190,5 @@ test("a multi-leader _replicator, as a restore made it, becomes the cluster's wi
   await untilCount(second, 'b', docs.length + 1);
   expect(await settledAt(second, 'copy')).toMatchObject({ revisions_checked: 1 });
   expect((await ok(second.url, 'GET', '/_replicator')).replication.strategy).toBe('single-leader');
-  await soon(async () =>
-    expect(await ok(second.url, 'GET', '/_all_dbs')).toEqual(['_replicator', '_users', 'a', 'b']),
-  );
+  await soon(async () => expect(await ok(second.url, 'GET', '/_all_dbs')).toEqual(['_replicator', '_users', 'a', 'b']));
 });

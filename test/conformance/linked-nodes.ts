@@ -27,18 +27,13 @@ export async function openNodes(
     logLevel: 'error',
   } as const;
   const nodes = await Promise.all(
-    options.map((own, at) =>
-      openNode({ ...common, ...own, name: `n${at + 1}`, listen: `127.0.0.1:${ports[at]}` }),
-    ),
+    options.map((own, at) => openNode({ ...common, ...own, name: `n${at + 1}`, listen: `127.0.0.1:${ports[at]}` })),
   );
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.close()))));
   for (const [at, node] of nodes.entries()) {
     await until(async () => (await ask(node, 'GET /readyz')).status === 200);
-    const size = options.filter(
-      ({ region }) => region !== undefined && region === options[at]!.region,
-    ).length;
-    if (size > 1)
-      await until(async () => (await ask(node, 'GET /_cluster')).json.region?.nodes.length === size);
+    const size = options.filter(({ region }) => region !== undefined && region === options[at]!.region).length;
+    if (size > 1) await until(async () => (await ask(node, 'GET /_cluster')).json.region?.nodes.length === size);
   }
   await create(nodes, path);
   return nodes as [TercetNode, TercetNode, TercetNode];

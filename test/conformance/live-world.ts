@@ -53,10 +53,7 @@ export interface World {
   stored(id: string): Promise<{ readonly status: number; readonly text: unknown; readonly _rev: string }>;
 }
 
-export async function open(
-  changes: Partial<PagesContext> = {},
-  options: TestAppOptions = {},
-): Promise<World> {
+export async function open(changes: Partial<PagesContext> = {}, options: TestAppOptions = {}): Promise<World> {
   let pages: Pages | undefined;
   const app = await startTestApp({
     ...options,
@@ -86,10 +83,7 @@ export async function open(
 }
 
 /** Two nodes whose pages are linked. Their databases are not. */
-export async function openTwo(
-  changes: Partial<PagesContext>,
-  isLinked = () => true,
-): Promise<readonly [World, World]> {
+export async function openTwo(changes: Partial<PagesContext>, isLinked = () => true): Promise<readonly [World, World]> {
   const inboxes = [new Inbox('n0'), new Inbox('n1')];
   const node = (at: number) =>
     open({

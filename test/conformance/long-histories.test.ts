@@ -19,8 +19,7 @@ async function openDatabase(path: string, strategy: string) {
   const [node] = cluster.nodes;
   await ask(node!, `PUT ${path}?strategy=${strategy}`, undefined, admin);
   await ask(node!, `PUT ${path}/_security`, {}, admin);
-  for (const each of cluster.nodes)
-    await expect.poll(async () => (await ask(each, `GET ${path}`)).status).toBe(200);
+  for (const each of cluster.nodes) await expect.poll(async () => (await ask(each, `GET ${path}`)).status).toBe(200);
   return (method: string, rest: string, body?: unknown, headers = {}) =>
     ask(node!, `${method} ${path}/${rest}`, body, headers);
 }

@@ -59,8 +59,7 @@ test('the loss of the only copy is told until the database is replaced', async (
   expect(await readFile(file)).toEqual(good);
 
   const areAllVoters = async () =>
-    (await ok(url, 'GET', '/_cluster')).nodes.filter(({ kind }: { kind: string }) => kind === 'voter')
-      .length === 3;
+    (await ok(url, 'GET', '/_cluster')).nodes.filter(({ kind }: { kind: string }) => kind === 'voter').length === 3;
   await eventually(areAllVoters, 'the emptied node votes');
   expect(await run(switchStrategy, url, 'solo', 'leaderless', '--set', 'n=3')).toMatchObject({ code: 0 });
   await expect.poll(() => run(status, url)).toEqual(lost);

@@ -104,21 +104,18 @@ test.each([
     voters: 'n1,n2,n4',
     warning: expect.stringContaining('n3 does not answer and has lost its vote'),
   },
-])(
-  'a node is promoted right after n3 has stopped, with the query $query',
-  async ({ query, voters, warning }) => {
-    const { stop, urls } = await startCluster({ n1: undefined, n2: undefined, n3: undefined });
-    const { url } = await world.openNode('n4', { join: urls.n1 });
-    await ok(urls.n1, 'POST', '/_cluster/nodes', { name: 'n4', url });
-    await stop('n3');
-    await eventually(async () => {
-      const reply = await call(urls.n1, 'POST', `/_cluster/nodes/n4/promote${query}`);
-      if (reply.status === 200) expect(reply.body.warning).toEqual(warning);
-      return reply.status === 200;
-    }, 'n4 is promoted');
-    await eventually(async () => votersIn(await clusterAt(urls.n1)) === voters, `${voters} vote`);
-  },
-);
+])('a node is promoted right after n3 has stopped, with the query $query', async ({ query, voters, warning }) => {
+  const { stop, urls } = await startCluster({ n1: undefined, n2: undefined, n3: undefined });
+  const { url } = await world.openNode('n4', { join: urls.n1 });
+  await ok(urls.n1, 'POST', '/_cluster/nodes', { name: 'n4', url });
+  await stop('n3');
+  await eventually(async () => {
+    const reply = await call(urls.n1, 'POST', `/_cluster/nodes/n4/promote${query}`);
+    if (reply.status === 200) expect(reply.body.warning).toEqual(warning);
+    return reply.status === 200;
+  }, 'n4 is promoted');
+  await eventually(async () => votersIn(await clusterAt(urls.n1)) === voters, `${voters} vote`);
+});
 
 test('one voter becomes three in one change, and a witness beside a dead one of them may fail', async () => {
   const first = await world.openNode('n1');
@@ -134,9 +131,7 @@ test('one voter becomes three in one change, and a witness beside a dead one of 
   expect(votersIn(await clusterAt(first.url))).toBe('n1,n2,n3');
 
   await n3.close();
-  expect((await add({ name: 'w', url: witness.url, kind: 'witness' })).warning).toContain(
-    'n3 does not answer',
-  );
+  expect((await add({ name: 'w', url: witness.url, kind: 'witness' })).warning).toContain('n3 does not answer');
   await witness.close();
   await ok(first.url, 'PUT', '/after');
 });

@@ -59,16 +59,10 @@ async function writeSides(name: string, ids: readonly string[]): Promise<void> {
 }
 
 /** The live leaves of these documents in the replica of a node, as one text for each. Empty while the node does not answer. */
-async function leavesIn(
-  { url }: TercetNode,
-  name: string,
-  ids: readonly string[],
-): Promise<readonly string[]> {
+async function leavesIn({ url }: TercetNode, name: string, ids: readonly string[]): Promise<readonly string[]> {
   const { body } = await call(url, 'GET', `/${name}/_changes?include_docs=true&conflicts=true`);
   const rows: { id: string; doc: { _rev: string; _conflicts?: string[] } }[] = body.results ?? [];
-  return rows
-    .filter(({ id }) => ids.includes(id))
-    .map(({ doc }) => [doc._rev, ...(doc._conflicts ?? [])].join());
+  return rows.filter(({ id }) => ids.includes(id)).map(({ doc }) => [doc._rev, ...(doc._conflicts ?? [])].join());
 }
 
 /** The different results of {@link leavesIn}, once the replica has both sides of each document and is idle. */

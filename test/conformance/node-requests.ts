@@ -3,12 +3,7 @@
 import type { TercetNode } from '../../src/node.ts';
 
 /** @param line the method and the path, as in `PUT /shop/lamp` */
-export async function ask(
-  node: TercetNode,
-  line: string,
-  body?: unknown,
-  headers: Record<string, string> = {},
-) {
+export async function ask(node: TercetNode, line: string, body?: unknown, headers: Record<string, string> = {}) {
   const [method = '', path = ''] = line.split(' ');
   const answer = await node.fetch(path, {
     method,

@@ -32,8 +32,7 @@ async function signIn(name: string): Promise<void> {
 
 const admin = (line: string, body?: unknown) => ask(nodes[0]!, line, body, as('root'));
 /** Hashes that cost no time to make. */
-const hashOf = (password: string, salt = 'salt') =>
-  createHash('sha1').update(`${password}${salt}`).digest('hex');
+const hashOf = (password: string, salt = 'salt') => createHash('sha1').update(`${password}${salt}`).digest('hex');
 const accountOf = (name: string) => `/_users/org.couchdb.user:${name}`;
 
 async function changeUser(name: string, members: object): Promise<void> {
@@ -87,9 +86,7 @@ async function follow(node: TercetNode, line: string, headers: Record<string, st
 
 async function edit(node: TercetNode, name: string) {
   const { json } = await ask(node, `POST /${name}/_collaborate/page`, {}, as(name));
-  const socket = new WebSocket(
-    `${node.url!.replace('http', 'ws')}/${name}/_collaborate/page?token=${json.token}`,
-  );
+  const socket = new WebSocket(`${node.url!.replace('http', 'ws')}/${name}/_collaborate/page?token=${json.token}`);
   closers.push(() => socket.terminate());
   const editor = { line: 'editor', socket, code: 0, isOpen: true };
   socket.on('close', (code) => Object.assign(editor, { code, isOpen: false }));
@@ -260,8 +257,7 @@ describe('the honest crowd', () => {
       // The comparison comes between the commit and the answer.
       const keep = vi.spyOn(Grants.prototype, 'keep');
       const stop = node.databases.onCommit(() => {
-        for (const [at, [grant]] of keep.mock.calls.entries())
-          (keep.mock.contexts[at] as Grants).compare(grant);
+        for (const [at, [grant]] of keep.mock.calls.entries()) (keep.mock.contexts[at] as Grants).compare(grant);
       });
       const { status } = await ask(node, `PUT ${accountOf(name)}`, { ...json, password: 'new' }, as(name));
       stop();

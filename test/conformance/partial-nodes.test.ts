@@ -85,9 +85,7 @@ async function firstEmbeddedCount({ node }: Member, name: string): Promise<numbe
 async function countAtFirstEditor({ node, url }: Member, name: string): Promise<number> {
   for (;;) {
     const socket = new WebSocket(`${url.replace('http', 'ws')}/${name}/_collaborate/d299`);
-    const error = await new Promise<Error | undefined>((resolve) =>
-      socket.on('open', resolve).on('error', resolve),
-    );
+    const error = await new Promise<Error | undefined>((resolve) => socket.on('open', resolve).on('error', resolve));
     socket.terminate();
     if (error === undefined) return node.databases.get(name).documentCount();
     if (!error.message.includes('503')) throw error;
@@ -111,10 +109,7 @@ test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
     }
     await ok(n1.url, 'PUT', '/inbox?strategy=multi-leader');
     await createAgain(n1, 'inbox', 'multi-leader');
-    await eventually(
-      async () => (await call(n3.url, 'GET', '/notes')).body.doc_count === documents,
-      'n3 has all',
-    );
+    await eventually(async () => (await call(n3.url, 'GET', '/notes')).body.doc_count === documents, 'n3 has all');
 
     await n2.open({ isEmptied: true });
     const { checks } = (await (await n2.node.fetch('/readyz')).json()) as Reply['body'];
@@ -123,9 +118,7 @@ test.concurrent.for([{ region: undefined }, { region: 'seoul' }])(
     const counts = Object.keys(strategies).flatMap((name) => [
       firstAnswer(n2, 'GET', `/${name}/_all_docs?consistency=eventual`).then(({ body }) => body.rows.length),
       firstAnswer(n2, 'GET', `/${name}/_changes?feed=longpoll`).then(({ body }) => body.results.length),
-      firstAnswer(n2, 'POST', `/${name}/_find`, { selector: {}, limit: 999 }).then(
-        ({ body }) => body.docs.length + 1,
-      ),
+      firstAnswer(n2, 'POST', `/${name}/_find`, { selector: {}, limit: 999 }).then(({ body }) => body.docs.length + 1),
       firstAnswer(n2, 'GET', `/${name}/_design/all/_view/ids`).then(({ body }) => body.rows.length + 1),
       countAtFirstEditor(n2, name),
       firstEmbeddedCount(n2, name),

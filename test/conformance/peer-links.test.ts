@@ -3,15 +3,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
-import {
-  call,
-  contentOf,
-  eventually,
-  fillWithEverything,
-  ok,
-  openWorld,
-  type World,
-} from './replication-world.ts';
+import { call, contentOf, eventually, fillWithEverything, ok, openWorld, type World } from './replication-world.ts';
 
 interface Member {
   readonly name: string;
@@ -70,9 +62,7 @@ test('what is written on any node appears on all, and a conflict has the same wi
   await Promise.all(members.map(({ url, name }) => ok(url, 'PUT', `/shared/from-${name}`, { name })));
   await Promise.all(members.map(({ url, name }) => ok(url, 'PUT', '/shared/fought-over', { by: name })));
   await untilEqual('shared');
-  const winners = await Promise.all(
-    members.map(({ url }) => ok(url, 'GET', '/shared/fought-over?conflicts=true')),
-  );
+  const winners = await Promise.all(members.map(({ url }) => ok(url, 'GET', '/shared/fought-over?conflicts=true')));
   expect(new Set(winners.map((winner) => winner._rev)).size).toBe(1);
   expect(winners[0]._conflicts).toHaveLength(2);
 });
@@ -83,9 +73,7 @@ test('a node that was away catches up from its checkpoint', async () => {
   await ok(members[0]!.url, 'POST', '/shared/_bulk_docs', { docs });
   await untilEqual('shared');
   const link = async () =>
-    (await ok(members[2]!.url, 'GET', '/_active_tasks')).filter(
-      (task: { target: string }) => task.target === 'shared',
-    );
+    (await ok(members[2]!.url, 'GET', '/_active_tasks')).filter((task: { target: string }) => task.target === 'shared');
   await eventually(async () => {
     const tasks = await link();
     return (
@@ -109,10 +97,7 @@ test('a database that a peer lacks is linked when it is made there, and unlinked
   await nodes[0]!.databases.create('late');
   await ok(one!.url, 'PUT', '/late/a', {});
   await nodes[1]!.databases.create('late');
-  await eventually(
-    async () => (await call(two!.url, 'GET', '/late/a')).status === 200,
-    'the document arrives',
-  );
+  await eventually(async () => (await call(two!.url, 'GET', '/late/a')).status === 200, 'the document arrives');
   await ok(two!.url, 'PUT', '/late/b', {});
   await eventually(async () => (await call(one!.url, 'GET', '/late/b')).status === 200, 'and the other way');
   await ok(two!.url, 'DELETE', '/late');

@@ -11,13 +11,7 @@ import { eventually, openWorld, type Reply } from './replication-world.ts';
 const world = openWorld();
 let nodes: TercetNode[];
 
-async function ask(
-  user: string | undefined,
-  at: number,
-  method: string,
-  path: string,
-  body?: unknown,
-): Promise<Reply> {
+async function ask(user: string | undefined, at: number, method: string, path: string, body?: unknown): Promise<Reply> {
   const login = user && { authorization: `Basic ${Buffer.from(`${user}:word`).toString('base64')}` };
   const answer = await fetch(`${nodes[at]!.url}${path}`, {
     method,
@@ -73,10 +67,7 @@ test('the last of many earlier users has a database at every node as soon as the
   expect(await everywhere()).toEqual([404, 404, 404]);
   expect((await set('couch_peruser/enable', 'true')).body).toBe('false');
   expect(await everywhere()).toEqual([200, 200, 200]);
-  await eventually(
-    async () => nodes[1]!.databases.has(databaseOf('user99').slice(1)),
-    'users get theirs unasked',
-  );
+  await eventually(async () => nodes[1]!.databases.has(databaseOf('user99').slice(1)), 'users get theirs unasked');
 });
 
 test.each(strategyNames)('a new user gets a %s database, which nobody else may use', async (strategy) => {
@@ -91,9 +82,7 @@ test.each(strategyNames)('a new user gets a %s database, which nobody else may u
   });
   expect(await statusOf(user, 1, 'PUT', `${path}/_design/app`, {})).toBe(201);
   expect((await ask(user, 1, 'GET', path)).body.replication.strategy).toBe(strategy);
-  expect([await statusOf('anna', 2, 'GET', path), await statusOf(undefined, 2, 'GET', path)]).toEqual([
-    403, 401,
-  ]);
+  expect([await statusOf('anna', 2, 'GET', path), await statusOf(undefined, 2, 'GET', path)]).toEqual([403, 401]);
 });
 
 test('a stranger gets no position, which would tell when a user writes', async () => {
@@ -149,14 +138,10 @@ describe('what an admin has taken from a user', () => {
     expect(await statusOf('root', 0, 'DELETE', ofJan)).toBe(200);
     for (const user of ['ida', 'jan']) await change(documentOf(user), user);
     await change(documentOf('ida'), 'root');
-    const statuses = async () => [
-      await statusOf('ida', 1, 'GET', ofIda),
-      await statusOf('jan', 1, 'GET', ofJan),
-    ];
+    const statuses = async () => [await statusOf('ida', 1, 'GET', ofIda), await statusOf('jan', 1, 'GET', ofJan)];
     expect(await statuses()).toEqual([403, 404]);
     await ask('root', 1, 'PUT', ofJan);
-    for (const user of ['ida', 'jan'])
-      await ask('root', 1, 'PUT', `${databaseOf(user)}/_security`, rightsOf(user));
+    for (const user of ['ida', 'jan']) await ask('root', 1, 'PUT', `${databaseOf(user)}/_security`, rightsOf(user));
     await eventually(async () => (await statuses()).join() === '200,200', 'both have their databases');
   });
 
@@ -171,8 +156,7 @@ describe('what an admin has taken from a user', () => {
         return body.admins.names.length === 0;
       }, 'an earlier user is no admin');
     for (const user of ['jan', 'kim']) {
-      const put = (path: string, body: unknown) =>
-        statusOf(user, 1, 'PUT', `${databaseOf(user)}/${path}`, body);
+      const put = (path: string, body: unknown) => statusOf(user, 1, 'PUT', `${databaseOf(user)}/${path}`, body);
       const answers = [put('note', {}), put('_design/a', {}), put('_security', {}), put('_revs_limit', 9)];
       expect(await Promise.all(answers)).toEqual([201, 403, 403, 403]);
     }
@@ -200,9 +184,7 @@ describe.each(strategyNames)('a %s database with a size', (strategy) => {
 
   test('refuses every way to grow, and has room again after deletions', async () => {
     const own = await databaseFor('full');
-    const puts = await Promise.all(
-      [0, 1, 2, 3, 4, 5].map((n) => own('PUT', `d${n}`, { text: text(300_000) })),
-    );
+    const puts = await Promise.all([0, 1, 2, 3, 4, 5].map((n) => own('PUT', `d${n}`, { text: text(300_000) })));
     expect(puts.map(({ status }) => status).sort()).toEqual([201, 201, 201, 507, 507, 507]);
     const large = { text: text(300_000) };
     const docs = [large, { ...large, _id: '_local/b' }, { _id: 'small' }];
@@ -394,12 +376,7 @@ describe('a person without an account', () => {
   });
 
   test('reads nothing of `_users`', async () => {
-    for (const path of [
-      documentOf('ben'),
-      '/_users/_all_docs',
-      '/_users/_changes',
-      '/_users/_local/tercet-settings',
-    ])
+    for (const path of [documentOf('ben'), '/_users/_all_docs', '/_users/_changes', '/_users/_local/tercet-settings'])
       expect(await statusOf(undefined, 2, 'GET', path)).toBe(401);
   });
 });

@@ -100,10 +100,7 @@ describe('a token', () => {
       },
       '"alg"',
     ],
-    'asks for an extension': [
-      ({ claims, keys }) => signed(keys[0]!, claims(), { crit: ['b64'], b64: true }),
-      '"crit"',
-    ],
+    'asks for an extension': [({ claims, keys }) => signed(keys[0]!, claims(), { crit: ['b64'], b64: true }), '"crit"'],
     'has a foreign key': [({ claims }) => signed(foreign, claims()), '"kid"'],
     'brings its own key': [
       ({ claims, issuer, keys }) =>
@@ -215,9 +212,7 @@ describe('a token', () => {
 
   test('is checked for each of a crowd behind one proxy, and refused beyond the limit', async () => {
     const { provider, statusOf } = await scene();
-    const crowd = await Promise.all(
-      upTo(limits.tokensWaitingMax + 2).map((sub) => provider.token({ sub: `${sub}` })),
-    );
+    const crowd = await Promise.all(upTo(limits.tokensWaitingMax + 2).map((sub) => provider.token({ sub: `${sub}` })));
     const statuses = await Promise.all(crowd.map(statusOf));
     expect(statuses).toEqual([...crowd.slice(1).map(() => 200), 429]);
   });
@@ -227,21 +222,16 @@ describe('the keys', () => {
   test('are fetched once for all tokens with a new key', async () => {
     const { provider, statusOf } = await scene();
     provider.keys.push(signingKey());
-    expect(await Promise.all(upTo(20).map(() => statusOf(provider.token())))).toEqual(
-      upTo(20).map(() => 200),
-    );
+    expect(await Promise.all(upTo(20).map(() => statusOf(provider.token())))).toEqual(upTo(20).map(() => 200));
     expect(provider.fetches).toBe(2);
   });
 
   test('are fetched once for 1,000 invented keys, and a new key waits for the pause', async () => {
     const { judge, pass, provider, statusOf } = await scene();
-    const invented = (kid: number) =>
-      `${encode({ alg: 'ES256', kid: `${kid}` })}.${encode(provider.claims())}.AA`;
+    const invented = (kid: number) => `${encode({ alg: 'ES256', kid: `${kid}` })}.${encode(provider.claims())}.AA`;
     const statuses = await Promise.all(upTo(1_000).map((kid) => statusOf(invented(kid))));
     expect(statuses).toEqual([401, ...upTo(999).map(() => 503)]);
-    expect([await statusOf(invented(0)), await statusOf(provider.token()), provider.fetches]).toEqual([
-      401, 200, 2,
-    ]);
+    expect([await statusOf(invented(0)), await statusOf(provider.token()), provider.fetches]).toEqual([401, 200, 2]);
     provider.keys.push(signingKey());
     pass(3 * secondMs);
     expect(await judge(provider.token())).toMatchObject({ status: 503, retryAfter: 7 });
@@ -293,14 +283,7 @@ describe('the keys', () => {
     ['no public key', () => setOf()],
     [
       'no public key',
-      () =>
-        setOf(
-          null,
-          weak,
-          { ...jwk, use: 'enc' },
-          { kty: 'oct', k: 'AA' },
-          privateKey.export({ format: 'jwk' }),
-        ),
+      () => setOf(null, weak, { ...jwk, use: 'enc' }, { kty: 'oct', k: 'AA' }, privateKey.export({ format: 'jwk' })),
     ],
     ['providerKeysMax', () => setOf(...upTo(101).map(() => jwk))],
     ['providerKeysBytesMax', () => setOf({ ...jwk, more: 'x'.repeat(1_000_000) })],
@@ -309,13 +292,9 @@ describe('the keys', () => {
     const { log, pass, provider, state, statusOf } = await scene();
     provider.answer = answer;
     pass(dayMs - 1);
-    await expect
-      .poll(state)
-      .toEqual({ label: 'auth', hasKeys: true, trouble: expect.stringContaining(trouble) });
+    await expect.poll(state).toEqual({ label: 'auth', hasKeys: true, trouble: expect.stringContaining(trouble) });
     const token = await provider.token();
-    expect([await statusOf(token), await statusOf(signed(signingKey(), provider.claims()))]).toEqual([
-      200, 503,
-    ]);
+    expect([await statusOf(token), await statusOf(signed(signingKey(), provider.claims()))]).toEqual([200, 503]);
     expect(log.warn).toHaveBeenCalledTimes(1);
     pass(1);
     expect([await statusOf(token), state().hasKeys]).toEqual([503, false]);
@@ -341,11 +320,7 @@ describe('the keys', () => {
     [{ issuer: 'https://login.example', jwks_uri: 'http://127.0.0.1/keys' }, 'jwks_uri'],
   ])('are not fetched after the configuration %j', async (configuration, trouble) => {
     const send = vi.fn(async () => Response.json(configuration));
-    const { state } = openTokens(
-      { auth: { issuer: 'https://login.example', audience: 'a' } },
-      new Time(),
-      send,
-    );
+    const { state } = openTokens({ auth: { issuer: 'https://login.example', audience: 'a' } }, new Time(), send);
     await expect.poll(() => state().trouble).toContain(trouble);
     expect(send).toHaveBeenCalledTimes(1);
   });
@@ -391,8 +366,7 @@ describe('the keys', () => {
       for (const each of steps) {
         // Nobody has a token before its key is published, and a withdrawn key does not come back.
         if ('publish' in each && !withdrawn.has(each.publish)) published.add(each.publish);
-        if ('withdraw' in each && published.size > 1 && published.delete(each.withdraw))
-          withdrawn.add(each.withdraw);
+        if ('withdraw' in each && published.size > 1 && published.delete(each.withdraw)) withdrawn.add(each.withdraw);
         if ('isUp' in each) [isUp, wasDown] = [each.isUp, wasDown || !each.isUp];
         if ('passMs' in each) await pass(each.passMs);
         if (isUp && !wasDown) expect(time.trueMs() - got.atMs).toBeLessThan(5 * minuteMs);
@@ -551,10 +525,7 @@ describe('the option', () => {
     [{ ...one({}), admins: {} }, 'add --admin'],
     [{ ...one({ plain_names: true }), signUp: true }, '--sign-up'],
     [{ providers: { auth, again: auth } }, 'Two providers have the issuer'],
-    [
-      { providers: { a: { ...auth, plain_names: true }, b: { ...auth, issuer: 'b', plain_names: true } } },
-      'same name',
-    ],
+    [{ providers: { a: { ...auth, plain_names: true }, b: { ...auth, issuer: 'b', plain_names: true } } }, 'same name'],
   ])('number %# stops the start', async (options, message) => {
     const opening = openNode({
       memory: true,

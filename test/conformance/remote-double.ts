@@ -1,12 +1,7 @@
 /** Remote databases that misbehave: one that answers whatever a test wants, and a proxy that spoils a good one's answers. */
 
 import { once } from 'node:events';
-import {
-  request as httpRequest,
-  type IncomingMessage,
-  type RequestListener,
-  type ServerResponse,
-} from 'node:http';
+import { request as httpRequest, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createProxyServer } from '../proxy-server.ts';
 
@@ -36,14 +31,10 @@ export function startProxy(upstream: string, intervene: Intervention): Promise<D
   return startDouble((request, response) => {
     if (intervene(request, response) === 'handled') return;
     const { method, headers } = request;
-    const forwarded = httpRequest(
-      new URL(upstream),
-      { method, headers, path: request.url, agent: false },
-      (reply) => {
-        response.writeHead(reply.statusCode ?? 500, reply.headers);
-        reply.pipe(response);
-      },
-    );
+    const forwarded = httpRequest(new URL(upstream), { method, headers, path: request.url, agent: false }, (reply) => {
+      response.writeHead(reply.statusCode ?? 500, reply.headers);
+      reply.pipe(response);
+    });
     forwarded.on('error', () => response.destroy());
     response.on('close', () => forwarded.destroy());
     request.pipe(forwarded);
@@ -58,10 +49,7 @@ export interface Answer {
 /** Forwards to `upstream` what the judge, who sees whole requests, does not answer itself. */
 export function startJudge(
   upstream: string,
-  judge: (request: {
-    readonly path: string;
-    readonly body: string;
-  }) => Answer | undefined | Promise<undefined>,
+  judge: (request: { readonly path: string; readonly body: string }) => Answer | undefined | Promise<undefined>,
 ): Promise<Double> {
   return startDouble((request, response) => {
     const chunks: Buffer[] = [];

@@ -14,8 +14,7 @@ test.each([
     onTestFinished(() => node.close());
     const { databases } = node;
     const headers = { 'Content-Type': 'application/json' };
-    const post = (to: string, body: object) =>
-      node.fetch(to, { method: 'POST', headers, body: JSON.stringify(body) });
+    const post = (to: string, body: object) => node.fetch(to, { method: 'POST', headers, body: JSON.stringify(body) });
     await node.fetch('/books?strategy=multi-leader', { method: 'PUT' });
     await post('/books', { year: 1851 });
     await post('/books/_index', { index: { fields: ['year'] }, ddoc: 'd', name: 'v' });

@@ -4,15 +4,7 @@ import type { ServerResponse } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { TercetNode } from '../../src/node.ts';
 import { type Double, sourceDouble, startDouble, startProxy } from './remote-double.ts';
-import {
-  call,
-  contentOf,
-  eventually,
-  fillWithEverything,
-  ok,
-  openWorld,
-  type World,
-} from './replication-world.ts';
+import { call, contentOf, eventually, fillWithEverything, ok, openWorld, type World } from './replication-world.ts';
 
 let world: World;
 let here: TercetNode;
@@ -84,19 +76,14 @@ describe('a source that answers nonsense', () => {
     [401, 'unauthorized'],
     [403, 'forbidden'],
   ])('a status of %i is passed on at once', async (status, error) => {
-    const refuse = (response: ServerResponse) =>
-      response.writeHead(status).end('{"error":"x","reason":"no"}');
+    const refuse = (response: ServerResponse) => response.writeHead(status).end('{"error":"x","reason":"no"}');
     const double = await keep(startDouble(sourceDouble({ info: refuse })));
     expect(await pull(`${double.url}/double`).reply).toMatchObject({ status, body: { error } });
   });
 
   test('a document that no node may take is counted, and the others arrive', async () => {
     const good = { _id: 'one', _rev: rev, _revisions: { start: 1, ids: ['a'.repeat(32)] } };
-    const docs = [
-      { ok: { ...good, _unknown: 1 } },
-      { ok: { ...good, _id: '_odd' } },
-      { ok: { ...good, fine: true } },
-    ];
+    const docs = [{ ok: { ...good, _unknown: 1 } }, { ok: { ...good, _id: '_odd' } }, { ok: { ...good, fine: true } }];
     const double = await keep(startDouble(sourceDouble({ bulk_get: { results: [{ id: 'one', docs }] } })));
     const { target, reply } = pull(`${double.url}/double`);
     expect((await reply).body.history[0]).toMatchObject({
@@ -157,10 +144,7 @@ describe('a connection that breaks again and again', () => {
       checkpoint_interval: 100,
     });
     expect((await reply).status).toBe(202);
-    await eventually(
-      async () => (await call(target, 'GET', '')).body?.doc_count === 600,
-      'all documents arrive',
-    );
+    await eventually(async () => (await call(target, 'GET', '')).body?.doc_count === 600, 'all documents arrive');
   });
 
   test('a source that falls silent is given up', async () => {
@@ -169,9 +153,7 @@ describe('a connection that breaks again and again', () => {
     const id = (await reply).body._local_id;
     await eventually(async () => {
       const { history } = await ok(here.url, 'GET', `/_scheduler/jobs/${encodeURIComponent(id)}`);
-      return history.some((event: { readonly reason?: string }) =>
-        event.reason?.includes('silent for 3000 ms'),
-      );
+      return history.some((event: { readonly reason?: string }) => event.reason?.includes('silent for 3000 ms'));
     }, 'the silence is noticed');
     await ok(here.url, 'POST', '/_replicate', { cancel: true, replication_id: id });
   });
@@ -182,17 +164,13 @@ describe('a connection that breaks again and again', () => {
     const id = (await reply).body._local_id;
     await double.close();
     const job = async () =>
-      (await ok(here.url, 'GET', '/_scheduler/jobs?limit=100')).jobs.find(
-        (one: { id: string }) => one.id === id,
-      );
+      (await ok(here.url, 'GET', '/_scheduler/jobs?limit=100')).jobs.find((one: { id: string }) => one.id === id);
     await eventually(async () => 'error' in (await job()).info, 'the job is in back-off');
     expect((await job()).history[0]).toMatchObject({
       type: 'crashed',
       reason: expect.stringContaining(double.url),
     });
-    expect((await call(here.url, 'POST', '/_replicate', { cancel: true, replication_id: id })).status).toBe(
-      200,
-    );
+    expect((await call(here.url, 'POST', '/_replicate', { cancel: true, replication_id: id })).status).toBe(200);
   });
 });
 
@@ -204,10 +182,7 @@ describe('requests that cannot be understood', () => {
     ['another protocol', { source: 'ftp://x/y', target: 'b' }],
     ['a malformed URL', { source: 'http://[/db', target: 'b' }],
     ['a URL without a database', { source: 'HERE/', target: 'b' }],
-    [
-      'headers that split the request',
-      { source: { url: 'HERE/x', headers: { a: 'b\r\nc: d' } }, target: 'b' },
-    ],
+    ['headers that split the request', { source: { url: 'HERE/x', headers: { a: 'b\r\nc: d' } }, target: 'b' }],
     ['half credentials', { source: { url: 'HERE/x', auth: { basic: { username: 'u' } } }, target: 'b' }],
     ['continuous as text', { source: 'a', target: 'b', continuous: 'yes' }],
     ['ids that are no strings', { source: 'a', target: 'b', doc_ids: [1] }],

@@ -90,9 +90,7 @@ describe('a target', () => {
   });
 
   test.concurrent('that refuses every write fails the replication instead of being passed over', async () => {
-    const { reply } = await push(({ path }) =>
-      path.endsWith('/_bulk_docs') ? said('bad_request') : undefined,
-    );
+    const { reply } = await push(({ path }) => (path.endsWith('/_bulk_docs') ? said('bad_request') : undefined));
     expect(await reply).toMatchObject({ status: 400, body: { reason: expect.stringContaining('because') } });
   });
 
@@ -143,9 +141,7 @@ describe('a source', () => {
       docs,
       () =>
         ({ path }) =>
-          path.includes('/bad/a?')
-            ? { status, body: { error: 'lost', reason: 'gone from the disk' } }
-            : undefined,
+          path.includes('/bad/a?') ? { status, body: { error: 'lost', reason: 'gone from the disk' } } : undefined,
     );
     expect((await reply).body).toMatchObject({ history: [{ docs_written: 40, doc_write_failures: 1 }] });
     expect(await idsIn(target)).toEqual([...ids].sort());
@@ -189,11 +185,7 @@ describe('a source', () => {
     const double = await startDouble(
       sourceDouble({
         changes: {
-          results: [
-            row('one', `1-${digest}`),
-            row('odd', `9007199254740992-${digest}`),
-            row('sick', `1-${digest}`),
-          ],
+          results: [row('one', `1-${digest}`), row('odd', `9007199254740992-${digest}`), row('sick', `1-${digest}`)],
           last_seq: 1,
           pending: 0,
         },

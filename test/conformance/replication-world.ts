@@ -31,8 +31,7 @@ export async function call(url: string, method: string, path: string, body?: unk
 /** As {@link call}, for requests that must succeed. */
 export async function ok(url: string, method: string, path: string, body?: unknown): Promise<Reply['body']> {
   const reply = await call(url, method, path, body);
-  if (reply.status >= 300)
-    throw new Error(`${method} ${path}: ${reply.status} ${JSON.stringify(reply.body)}`);
+  if (reply.status >= 300) throw new Error(`${method} ${path}: ${reply.status} ${JSON.stringify(reply.body)}`);
   return reply.body;
 }
 
@@ -56,9 +55,7 @@ export async function untilInRegions(
     await eventually(
       async () => {
         const { leader, nodes = [] } = (await clusterAt(at)).region ?? {};
-        return (
-          Boolean(leader) && nodes.filter(({ kind }: { kind: string }) => kind === 'voter').length === size
-        );
+        return Boolean(leader) && nodes.filter(({ kind }: { kind: string }) => kind === 'voter').length === size;
       },
       `node ${at + 1} is in the region ${name}`,
     );
@@ -133,9 +130,7 @@ async function endChild(child: ChildProcess): Promise<void> {
 /** All of a database that replication must keep: every leaf with its history, body, deletion and attachments. */
 export async function contentOf(databaseUrl: string): Promise<Record<string, readonly unknown[]>> {
   const changes = await ok(databaseUrl, 'GET', '/_changes?style=all_docs&since=0');
-  const docs = changes.results.flatMap((row: ChangeRow) =>
-    row.changes.map(({ rev }) => ({ id: row.id, rev })),
-  );
+  const docs = changes.results.flatMap((row: ChangeRow) => row.changes.map(({ rev }) => ({ id: row.id, rev })));
   const { results } = await ok(databaseUrl, 'POST', '/_bulk_get?revs=true&attachments=true', { docs });
   const leaves = new Map<string, Record<string, unknown>[]>();
   for (const result of results as readonly BulkGetResult[]) {
@@ -175,14 +170,9 @@ interface BulkGetResult {
 
 /** PouchDB counts `revpos` of attachments that came by replication in its own way. */
 function withoutRevpos(document: Record<string, unknown>): Record<string, unknown> {
-  const attachments = document._attachments as
-    | Record<string, { data: string; content_type: string }>
-    | undefined;
+  const attachments = document._attachments as Record<string, { data: string; content_type: string }> | undefined;
   if (attachments === undefined) return document;
-  const plain = Object.entries(attachments).map(([name, { data, content_type }]) => [
-    name,
-    { data, content_type },
-  ]);
+  const plain = Object.entries(attachments).map(([name, { data, content_type }]) => [name, { data, content_type }]);
   return { ...document, _attachments: Object.fromEntries(plain) };
 }
 
@@ -207,11 +197,7 @@ export async function fillWithEverything(databaseUrl: string): Promise<void> {
     _revisions: { start: 2, ids: [digestOf(leaf), digestOf('a')] },
     ...value,
   });
-  const branches = [
-    branch('b', { side: 'left' }),
-    branch('c', { side: 'right' }),
-    branch('d', { _deleted: true }),
-  ];
+  const branches = [branch('b', { side: 'left' }), branch('c', { side: 'right' }), branch('d', { _deleted: true })];
   await ok(databaseUrl, 'POST', '/_bulk_docs', { new_edits: false, docs: branches });
   const data = Buffer.from('hello attachment').toString('base64');
   const attached = await ok(databaseUrl, 'PUT', '/attached', {

@@ -1,15 +1,7 @@
 /** CouchDB's replication as a whole, between every kind of source and target. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import {
-  call,
-  contentOf,
-  eventually,
-  fillWithEverything,
-  ok,
-  openWorld,
-  type World,
-} from './replication-world.ts';
+import { call, contentOf, eventually, fillWithEverything, ok, openWorld, type World } from './replication-world.ts';
 
 /** Where the replicator runs, and the base URLs of what holds the two databases. */
 interface Pairing {

@@ -178,10 +178,7 @@ test('a node that starts again goes on with continuous replications from their c
 
   const second = await world.openNode('n9', { dataDirectory });
   await ok(second.url, 'PUT', '/a/new', {});
-  await eventually(
-    async () => (await call(second.url, 'GET', '/b/new')).status === 200,
-    'the new document arrives',
-  );
+  await eventually(async () => (await call(second.url, 'GET', '/b/new')).status === 200, 'the new document arrives');
   const [task] = await ok(second.url, 'GET', '/_active_tasks');
   expect(task).toMatchObject({ doc_id: 'live', revisions_checked: 1, docs_read: 1 });
   expect((await rowOf(second.url, 'once')).state).toBe('completed');

@@ -14,11 +14,7 @@ const sides = fc.array(fc.record({ fields, ms: fc.nat(3), isDeletion: fc.boolean
 });
 
 /** A replica that bootstraps merges nothing in its writes, and finds the conflict on its list afterwards. */
-async function leavesAfter(
-  replication: Replication,
-  revisions: readonly ReplicatedRevision[],
-  isHeld: boolean,
-) {
+async function leavesAfter(replication: Replication, revisions: readonly ReplicatedRevision[], isHeld: boolean) {
   const clock = new TestClock();
   const databases = await openTestDatabases(undefined, clock);
   let isBootstrapping = isHeld;
@@ -43,13 +39,7 @@ it.each<Replication>([{ strategy: 'multi-leader' }, leaderlessReplication('merge
       fc.asyncProperty(sides, async (drawn) => {
         const origin = { a: 0, b: 0, c: 0 };
         const revisions = drawn.map(({ fields, isDeletion, ms }, at) => ({
-          ...arrival(
-            'plan',
-            2,
-            [`${at + 1}`.repeat(32), root],
-            { ...origin, ...fields },
-            isDeletion && at > 1,
-          ),
+          ...arrival('plan', 2, [`${at + 1}`.repeat(32), root], { ...origin, ...fields }, isDeletion && at > 1),
           stamp: { ms, counter: 0, node: 'n9' },
         }));
         const all = [arrival('plan', 1, [root], origin), ...revisions];

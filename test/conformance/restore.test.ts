@@ -136,8 +136,7 @@ test.each([
         });
         await source.caughtUp();
         const first = source.nodes[0]!;
-        if (isRuled)
-          await source.must('root', `PUT /${db}/_design/rule`, { validate_doc_update: ownOnly }, first);
+        if (isRuled) await source.must('root', `PUT /${db}/_design/rule`, { validate_doc_update: ownOnly }, first);
         for (const [count, { by, field, id, kind }] of steps.entries()) {
           const { json, status } = await source.as(by, `GET /${db}/${id}?revs=true`, undefined, first);
           const { _revisions, ...present } = status === 200 ? json : {};
@@ -147,8 +146,7 @@ test.each([
             by,
             [field]: kind === 'long' ? `${count}`.repeat(30_000) : count,
           };
-          if (kind === 'attach')
-            doc._attachments = { [field]: { data: randomBytes(90_000).toString('base64') } };
+          if (kind === 'attach') doc._attachments = { [field]: { data: randomBytes(90_000).toString('base64') } };
           if (kind === 'delete') doc._deleted = true;
           if (kind !== 'branch' || _revisions === undefined)
             await source.must(by, `POST /${db}/_bulk_docs`, { docs: [doc] }, first);
@@ -172,9 +170,7 @@ test.each([
           return seen;
         }, patience);
 
-        expect(await run(restore, await proxyTo(target.nodes[at]!, limit), '--database', db)).toEqual(
-          succeeded,
-        );
+        expect(await run(restore, await proxyTo(target.nodes[at]!, limit), '--database', db)).toEqual(succeeded);
         await expect.poll(() => everywhere(target), patience).toEqual(before);
         await target.caughtUp();
         for (const who of ['anna', 'root'])
@@ -203,8 +199,7 @@ test.each(strategyNames)(
     await ask(`DELETE /${db}/o0?rev=${(await ask(`GET /${db}/o0`))._rev}`);
     await backUp();
     await ask(`PUT /${db}/o1`, { ...(await ask(`GET /${db}/o1`)), n: 'mistake' });
-    for (const id of ['o2', 'o3'])
-      await ask(`DELETE /${db}/${id}?rev=${(await ask(`GET /${db}/${id}`))._rev}`);
+    for (const id of ['o2', 'o3']) await ask(`DELETE /${db}/${id}?rev=${(await ask(`GET /${db}/${id}`))._rev}`);
     await ask(`PUT /${db}/_design/rule`, { validate_doc_update: nothing });
     await source.setTemplate(template, { replication: { strategy }, validate_doc_update: nothing });
     const restored = async (...words: readonly string[]) => {
@@ -266,14 +261,7 @@ test('large attachments and long local documents pass a proxy, or are named with
   await backUp();
   await source.must('root', 'DELETE /films');
   const through = async (bytesMax: number, name: string) =>
-    run(
-      restore,
-      await proxyTo(target.nodes[1]!, { bytesMax, refusal: 'html' }),
-      '--database',
-      'films',
-      '--as',
-      name,
-    );
+    run(restore, await proxyTo(target.nodes[1]!, { bytesMax, refusal: 'html' }), '--database', 'films', '--as', name);
   for (const [name, bytesMax] of Object.entries({ whole: Number.POSITIVE_INFINITY, pieces: 1_048_576 })) {
     expect(await through(bytesMax, name)).toEqual(succeeded);
     const answer = await target.nodes[0]!.fetch(`/${name}/one/film`, { headers: target.loginOf('root') });
@@ -298,9 +286,7 @@ test('a deletion that a leaderless database has forgotten is undone too', async 
   const { rev: dead } = await ask(`DELETE /memos/old?w=3&rev=${rev}`);
   for (const each of source.nodes)
     await each.databases.get('memos').leaderless?.forgetTombstones(new Map([['old', [dead]]]));
-  expect((await run(restore, node, '--database', 'memos', '--document', 'old')).text).toContain(
-    '1 brought back',
-  );
+  expect((await run(restore, node, '--database', 'memos', '--document', 'old')).text).toContain('1 brought back');
   expect(await ask('GET /memos/old')).toMatchObject({ n: 1 });
 });
 

@@ -76,8 +76,7 @@ test.each(strategyNames)(
       out.write(await answer.text());
     });
     expect((await runOn(file, restore, breaking, '--database', name, '--replace')).code).toBe(1);
-    for (const { notes } of [online, joined])
-      await expect.poll(() => notes.sync.state, patience).toBe('denied');
+    for (const { notes } of [online, joined]) await expect.poll(() => notes.sync.state, patience).toBe('denied');
     expect([await listOf(ben), await listOf(late), await listOf(removed)]).toEqual([[name], [name], []]);
     expect(await world.status(anna, `PUT /${name}`)).toBe(503);
 
@@ -85,10 +84,7 @@ test.each(strategyNames)(
     expect(text).toContain(`"${removed}" has none, and had read; "${late}" has write, and had none`);
     expect(await world.people(name)).toEqual({ [anna]: 'manage', [ben]: 'write', [late]: 'write' });
     for (const { notes } of [online, joined, await phoneOf(ben, offline.storage)]) {
-      const kept = async () => [
-        await idsIn(notes),
-        notes.sync.refused.map(({ error, id }) => `${id} ${error}`),
-      ];
+      const kept = async () => [await idsIn(notes), notes.sync.refused.map(({ error, id }) => `${id} ${error}`)];
       await expect.poll(kept, patience).toEqual([['old'], ['later lost']]);
     }
     expect(await world.status('root', `GET /${name}/later`)).toBe(404);
@@ -96,9 +92,7 @@ test.each(strategyNames)(
     await world.must('root', `PUT /${name}/last`, {});
     await expect.poll(() => idsIn(online.notes), patience).toEqual(['last', 'old']);
     await restored('--database', name, '--replace');
-    await expect
-      .poll(() => online.notes.sync.refused.map(({ id }) => id).sort(), patience)
-      .toEqual(['last', 'later']);
+    await expect.poll(() => online.notes.sync.refused.map(({ id }) => id).sort(), patience).toEqual(['last', 'later']);
 
     // A deletion is still one.
     await world.must(anna, `DELETE /${name}`);
@@ -131,12 +125,7 @@ test.each(strategyNames)(
     await device.signIn();
     const notes = device.database<{ text?: string }>(name);
     const textsAtNode = async () => {
-      const { rows } = await world.must(
-        'root',
-        `GET /${name}/_all_docs?include_docs=true`,
-        undefined,
-        follower,
-      );
+      const { rows } = await world.must('root', `GET /${name}/_all_docs?include_docs=true`, undefined, follower);
       return rows.map(({ doc }: { doc: { _id: string; text: string } }) => `${doc._id} ${doc.text}`);
     };
     const write = (id: string, text: string) => notes.update(id, (note) => ({ ...note, text }));
@@ -190,9 +179,7 @@ test('--replace deletes nothing unless one whole database of the backup takes it
   const older = await wayTo(follower, async (answer, out) =>
     out.write((await answer.text()).replace(/"version":"[^"]*"/, '"version":"0.4.0"')),
   );
-  await expect(runOn(file, restore, older, '--database', 'precious', '--replace')).rejects.toThrow(
-    'upgrade n',
-  );
+  await expect(runOn(file, restore, older, '--database', 'precious', '--replace')).rejects.toThrow('upgrade n');
   for (const path of ['precious/newer', 'unsaved']) await world.must('root', `GET /${path}`);
 });
 
@@ -234,11 +221,9 @@ test('an account that is brought back has a line for each database that it has l
 
   const lost = `${ours} keeps its _security, unlike that of the backup: "cleo" has none, and had manage; "${ben}" has manage, and had write.`;
   const text = await restored('--database', '_users', '--revive');
-  for (const line of ['can sign in again: cleo', lost, `${hers} of cleo is missing`])
-    expect(text).toContain(line);
+  for (const line of ['can sign in again: cleo', lost, `${hers} of cleo is missing`]) expect(text).toContain(line);
   const whole = await restored();
-  for (const line of [lost, `${hers} has the rights of the backup: "cleo" (manage)`])
-    expect(whole).toContain(line);
+  for (const line of [lost, `${hers} has the rights of the backup: "cleo" (manage)`]) expect(whole).toContain(line);
 }, 60_000);
 
 test.each(strategyNames)(
@@ -357,11 +342,7 @@ test('an interrupted restore names each database that it has not completed, and 
   await backUp();
   await world.must('root', 'DELETE /unmade');
 
-  const losing = await wayTo(
-    follower,
-    async (answer, out) => out.write(await answer.text()),
-    /^\/(in%2Fuse|unmade)/,
-  );
+  const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), /^\/(in%2Fuse|unmade)/);
   expect((await runOn(file, restore, losing)).code).toBe(1);
   const named = async () => (await runOn(`${file}-next`, backup, follower)).text;
   expect(await named()).toMatch(/the database unmade, whose.*the rest of in\/use, whose/s);
@@ -391,8 +372,7 @@ test('--abandon ends the replacements of several shared databases at once', asyn
   await backUp();
   const deletions = new RegExp(`^/(${names.join('|')})$`);
   const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), deletions);
-  for (const name of names)
-    expect((await runOn(file, restore, losing, '--database', name, '--replace')).code).toBe(1);
+  for (const name of names) expect((await runOn(file, restore, losing, '--database', name, '--replace')).code).toBe(1);
   expect((await abandon()).code).toBe(0);
 
   for (const name of names) await world.must(anna, `DELETE /${name}`);

@@ -9,10 +9,7 @@ beforeAll(async () => {
   cluster = await openTestCluster({ nodes: 2, region: 'east', logLevel: 'silent' });
   await ok(cluster.urls[0]!, 'PUT', '/notes?strategy=multi-leader');
   for (const url of cluster.urls)
-    await eventually(
-      async () => (await ok(url, 'GET', '/_cluster')).region?.nodes.length === 2,
-      'the region is whole',
-    );
+    await eventually(async () => (await ok(url, 'GET', '/_cluster')).region?.nodes.length === 2, 'the region is whole');
 }, 30_000);
 afterAll(() => cluster.close());
 

@@ -53,17 +53,13 @@ class Nodes {
 
   /** Nobody may lead yet, and a try may have been made although it failed. */
   #put(path: string, body?: object): Promise<void> {
-    const isDone = async () =>
-      [201, 409, 412].includes((await call(this.urls[0]!, 'PUT', path, body)).status);
+    const isDone = async () => [201, 409, 412].includes((await call(this.urls[0]!, 'PUT', path, body)).status);
     return eventually(isDone, `PUT ${path}`);
   }
 
   /** The ends of the feeds at the first node, by database. */
   async ends(): Promise<Readonly<Record<string, string>>> {
-    const endOf = async (name: string) => [
-      name,
-      (await ok(this.urls[0]!, 'GET', `/${name}/_changes`)).last_seq,
-    ];
+    const endOf = async (name: string) => [name, (await ok(this.urls[0]!, 'GET', `/${name}/_changes`)).last_seq];
     return Object.fromEntries(await Promise.all(strategyNames.map(endOf)));
   }
 }

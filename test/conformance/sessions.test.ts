@@ -34,39 +34,33 @@ describe.concurrent('sessions', { timeout }, () => {
       '',
     ],
     ['leaderless', alone, 'leaderless&r=1&w=1', ''],
-  ] as const)(
-    'a client reads its writes at every node: %s',
-    async ([, options, strategy, query], context) => {
-      const { expect } = context;
-      const nodes = await openNodes(context, options, `/notes?strategy=${strategy}`);
-      let position = '';
-      const send = async (node: TercetNode, line: string, body?: unknown) => {
-        const answer = await ask(node, line + query, body, inSession(position));
-        position = answer.position;
-        expect(position).toMatch(/^.{3,200}$/);
-        return answer.json;
-      };
-      let count = 0;
-      for (const writer of nodes)
-        for (const reader of nodes) {
-          const { id } = await send(writer, 'POST /notes', {});
-          count += 1;
-          if (count % 2 === 0) expect(await send(reader, `GET /notes/${id}`)).toMatchObject({ _id: id });
-          else expect((await send(reader, 'POST /notes/_find', { selector: {} })).docs).toHaveLength(count);
-        }
-      const crowd = await Promise.all(
-        Array.from({ length: 60 }, (_, at) => ask(nodes[at % 3]!, 'POST /notes', {})),
-      );
-      position = crowd.map((answer) => answer.position).join();
-      for (const node of nodes)
-        expect((await send(node, 'GET /notes/_all_docs')).rows).toHaveLength(count + 60);
+  ] as const)('a client reads its writes at every node: %s', async ([, options, strategy, query], context) => {
+    const { expect } = context;
+    const nodes = await openNodes(context, options, `/notes?strategy=${strategy}`);
+    let position = '';
+    const send = async (node: TercetNode, line: string, body?: unknown) => {
+      const answer = await ask(node, line + query, body, inSession(position));
+      position = answer.position;
+      expect(position).toMatch(/^.{3,200}$/);
+      return answer.json;
+    };
+    let count = 0;
+    for (const writer of nodes)
+      for (const reader of nodes) {
+        const { id } = await send(writer, 'POST /notes', {});
+        count += 1;
+        if (count % 2 === 0) expect(await send(reader, `GET /notes/${id}`)).toMatchObject({ _id: id });
+        else expect((await send(reader, 'POST /notes/_find', { selector: {} })).docs).toHaveLength(count);
+      }
+    const crowd = await Promise.all(Array.from({ length: 60 }, (_, at) => ask(nodes[at % 3]!, 'POST /notes', {})));
+    position = crowd.map((answer) => answer.position).join();
+    for (const node of nodes) expect((await send(node, 'GET /notes/_all_docs')).rows).toHaveLength(count + 60);
 
-      await ask(nodes[0], 'DELETE /notes');
-      await create(nodes, '/notes?strategy=multi-leader');
-      expect((await send(nodes[1], 'GET /notes/_all_docs')).rows).toEqual([]);
-      expect((await ask(nodes[1], 'GET /notes', undefined, inSession('nonsense'))).status).toBe(400);
-    },
-  );
+    await ask(nodes[0], 'DELETE /notes');
+    await create(nodes, '/notes?strategy=multi-leader');
+    expect((await send(nodes[1], 'GET /notes/_all_docs')).rows).toEqual([]);
+    expect((await ask(nodes[1], 'GET /notes', undefined, inSession('nonsense'))).status).toBe(400);
+  });
 
   test('a position that was lost with its leader does not hold up a database of a later term', async (context) => {
     const nodes = await openNodes(context, alone, '/notes');
@@ -127,19 +121,14 @@ describe.concurrent('sessions', { timeout }, () => {
       await until(async () => (await ask(three, 'GET /notes/copied')).status === 200);
       await one.close();
       for (const node of [two, three])
-        expect((await ask(node, 'GET /notes/copied', undefined, inSession(copied.position))).status).toBe(
-          200,
-        );
+        expect((await ask(node, 'GET /notes/copied', undefined, inSession(copied.position))).status).toBe(200);
       const written = await ask(two, 'PUT /stuck/other', {}, inSession(lost.position));
       expect(written.status).toBe(201);
       const refused = await Promise.all([
         ask(two, 'GET /stuck/note', undefined, inSession(written.position)),
         ask(two, 'PUT /stuck/note', { _rev: lost.json.rev }, key),
       ]);
-      expect(refused.map(({ json }) => json.error)).toEqual([
-        'consistency_unavailable',
-        'write_outcome_unknown',
-      ]);
+      expect(refused.map(({ json }) => json.error)).toEqual(['consistency_unavailable', 'write_outcome_unknown']);
       expect([refused[0].json.reason, refused[0].headers.get('tercet-subcode')]).toEqual([
         expect.stringContaining('Tercet-After'),
         'session_not_reached',

@@ -87,8 +87,7 @@ test.each([
   for (const database of [path, copy]) await create(database, strategy, settings);
   const at = (node: number) => ask(node, 'GET', `${path}/x?conflicts=true`);
   const everywhere = async (expected: object) => {
-    for (const node of nodes.keys())
-      await eventually(async () => expect(await at(node)).toMatchObject(expected));
+    for (const node of nodes.keys()) await eventually(async () => expect(await at(node)).toMatchObject(expected));
   };
   const first = await done(0, 'PUT', `${path}/x`, { n: 1 });
   const second = await done(0, 'PUT', `${path}/x`, { n: 2, _rev: first.rev });
@@ -104,9 +103,7 @@ test.each([
   await everywhere({ status: 404, json: { reason: 'deleted' } });
 
   const again = await done(0, 'PUT', `${path}/x`, { n: 4 });
-  await done(0, 'PUT', `${path}/purged`, {}).then(({ rev }) =>
-    done(0, 'POST', `${path}/_purge`, { purged: [rev] }),
-  );
+  await done(0, 'PUT', `${path}/purged`, {}).then(({ rev }) => done(0, 'POST', `${path}/_purge`, { purged: [rev] }));
   await everywhere({ status: 200, json: { _rev: again.rev, n: 4 } });
   const [source, target] = [path, copy].map((database) => `${nodes[0]?.url}${database}`);
   for (const n of [5, 6]) {

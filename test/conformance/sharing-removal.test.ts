@@ -152,8 +152,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
         expect(await storedAt(node, db)).not.toContain('smuggled');
       }
       const heard = () => [...feeds.map(({ text }) => text), ...editors.map((editor) => editor.read())];
-      if (right === 'read')
-        await expect.poll(() => heard().every((text) => text.includes('later'))).toBe(true);
+      if (right === 'read') await expect.poll(() => heard().every((text) => text.includes('later'))).toBe(true);
       else expect(heard().join()).not.toContain('later');
     });
 
@@ -177,12 +176,9 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
 
       await rightAfter(anna, db, [ben, 'none'], () => {
         ofAnna.text.insert(0, 'later ');
-        return Promise.all(
-          world.nodes.map((node) => world.must(anna, `PUT /${db}/later-${node.name}`, {}, node)),
-        );
+        return Promise.all(world.nodes.map((node) => world.must(anna, `PUT /${db}/later-${node.name}`, {}, node)));
       });
-      const isOpen = () =>
-        feeds.some((feed) => !feed.isClosed) || editors.some((one) => one.provider.wsconnected);
+      const isOpen = () => feeds.some((feed) => !feed.isClosed) || editors.some((one) => one.provider.wsconnected);
       await expect.poll(isOpen).toBe(false);
       expect(heard().join()).not.toContain('later');
       for (const { url } of replicas) {

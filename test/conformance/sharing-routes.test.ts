@@ -9,17 +9,7 @@ import type { Methods, Routes } from '../../src/http/request/router.ts';
 import { routes } from '../../src/http/routes.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { casesOfRun } from '../cases.ts';
-import {
-  marked,
-  type Need,
-  needs,
-  type Row,
-  removalOfNode,
-  rev,
-  rows,
-  secrets,
-  stock,
-} from './sharing-route-rows.ts';
+import { marked, type Need, needs, type Row, removalOfNode, rev, rows, secrets, stock } from './sharing-route-rows.ts';
 import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
 const kinds = {
@@ -91,16 +81,14 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
       await world.caughtUp();
       const security = await world.must('root', `GET /${db}/_security`);
       await world.must('root', `PUT /${db}/_security`, { ...security, admins: { roles: [has] } });
-    } else if (has === 'read' || has === 'write' || has === 'manage')
-      await world.setRight('root', db, who!, has);
+    } else if (has === 'read' || has === 'write' || has === 'manage') await world.setRight('root', db, who!, has);
     for (const secret of [secrets.open, secrets.withdrawn]) await invite(secret, 'read');
     await world.caughtUp();
     const ids = new Set(stock.docs.map(({ _id }) => _id));
     for (const node of world.nodes) {
       const info = () => world.must('root', `GET /${db}`, undefined, node);
       await expect.poll(info).toMatchObject({ doc_count: ids.size, open_conflicts: 1 });
-      for (const id of ['kept', 'deleted'])
-        await world.must('root', `PUT /${db}/_local/${id}`, { text: marked }, node);
+      for (const id of ['kept', 'deleted']) await world.must('root', `PUT /${db}/_local/${id}`, { text: marked }, node);
     }
     const words: Record<string, string> = {
       db,

@@ -50,10 +50,7 @@ const userDatabase = (name: string) => `userdb-${Buffer.from(name).toString('hex
  */
 function duringNextChange<Result>(db: string, rival: () => Promise<Result>): Promise<Result> {
   const { setSecurity } = Database.prototype;
-  const [locking, storing] = [
-    vi.spyOn(IdLocks.prototype, 'acquire'),
-    vi.spyOn(Database.prototype, 'setSecurity'),
-  ];
+  const [locking, storing] = [vi.spyOn(IdLocks.prototype, 'acquire'), vi.spyOn(Database.prototype, 'setSecurity')];
   onTestFinished(() => [locking, storing].forEach((spy) => void spy.mockRestore()));
   let changes = 0;
   return new Promise((resolve) => {
@@ -86,11 +83,7 @@ describe('templates', () => {
 
   test('are for server admins alone', async () => {
     const anna = world.person();
-    for (const line of [
-      'GET /_templates/_design/leaderless',
-      'GET /_templates/_all_docs',
-      'DELETE /_templates',
-    ])
+    for (const line of ['GET /_templates/_design/leaderless', 'GET /_templates/_all_docs', 'DELETE /_templates'])
       expect(await world.status(anna, line), line).toBe(401);
     expect(await world.status(anna, 'PUT /_templates/_design/own', {})).toBe(401);
   });
@@ -109,9 +102,7 @@ describe('templates', () => {
       await world.status(undefined, `PUT /${databaseName('team', '')}`),
     ]).toEqual([401, 401]);
     const create = () => world.status(anna, `PUT /${databaseName('team', anna)}`);
-    expect((await Promise.all([create(), create(), create(), create()])).sort()).toEqual([
-      201, 201, 403, 403,
-    ]);
+    expect((await Promise.all([create(), create(), create(), create()])).sort()).toEqual([201, 201, 403, 403]);
     const [{ name }] = (await world.must(anna, 'GET /_shared')).databases;
     expect((await world.must(anna, `GET /${name}`)).replication.resolver).toBe('merge');
     await world.must(anna, `DELETE /${name}`);
@@ -140,9 +131,7 @@ describe('templates', () => {
       bytes_max: 20_000,
       validate_doc_update: 'function (doc) { if (!doc.text) throw { forbidden: "no" } }',
     });
-    expect([await write('a', {}), await write('b', long), await write('c', { text: 1 })]).toEqual([
-      403, 507, 201,
-    ]);
+    expect([await write('a', {}), await write('b', long), await write('c', { text: 1 })]).toEqual([403, 507, 201]);
     expect((await world.must(anna, 'GET /_shared')).templates).not.toContain('userdb');
     expect(await world.status(anna, `PUT /${databaseName('userdb', anna)}`)).toBe(401);
     await world.setTemplate('userdb', undefined);
@@ -171,9 +160,7 @@ describe('requests', () => {
     const ben = await world.guest(anna, db, 'read');
     // A checkpoint of PouchDB with its whole history has less than 2,000 bytes, and each of these stands for eight.
     const eight = { history: 'x'.repeat(16_000) };
-    await Promise.all(
-      Array.from({ length: 125 }, (_, at) => world.must(ben, `PUT /${db}/_local/${at}`, eight)),
-    );
+    await Promise.all(Array.from({ length: 125 }, (_, at) => world.must(ben, `PUT /${db}/_local/${at}`, eight)));
   });
 
   test('a repeated invitation does not revive one that is used up', async () => {
@@ -249,9 +236,7 @@ describe('requests', () => {
     const [{ anna, db }, eve] = [await shared(), world.person()];
     const guess = () => world.as(eve, `POST /${db}/_join`, { secret: 'guess' });
     // The leader's minute may end in between.
-    const answers = await Promise.all(
-      Array.from({ length: 2 * limits.sharedChangesPerMinuteMax + 1 }, guess),
-    );
+    const answers = await Promise.all(Array.from({ length: 2 * limits.sharedChangesPerMinuteMax + 1 }, guess));
     expect(answers.filter(({ status }) => status === 403).length).toBeGreaterThanOrEqual(
       limits.sharedChangesPerMinuteMax,
     );
@@ -300,9 +285,7 @@ test('a live text is stored although the person who typed last, at a follower, h
   const ben = await world.guest(anna, db, 'write');
   const { leader } = await world.must('root', 'GET /_cluster');
   const { url } = world.nodes.find(({ name }) => name !== leader)!;
-  const [ofAnna, ofBen] = [anna, ben].map((who) =>
-    openEditor(url, db, 'page', { headers: world.loginOf(who) }),
-  );
+  const [ofAnna, ofBen] = [anna, ben].map((who) => openEditor(url, db, 'page', { headers: world.loginOf(who) }));
   onTestFinished(() => [ofAnna, ofBen].forEach((editor) => void editor!.close()));
   ofBen!.text.insert(0, 'accepted');
   await expect.poll(ofAnna!.read, patience).toBe('accepted');
@@ -329,10 +312,9 @@ describe('server admins', () => {
     expect(await world.setRight('root', 'ledger', anna, 'read')).toBe(200);
     expect(await world.setRight('root', 'ledger', anna, 'manage')).toBe(400);
     for (const who of [anna, ben])
-      expect([
-        await world.status(who, 'GET /ledger/_all_docs'),
-        await world.status(who, 'PUT /ledger/a', {}),
-      ]).toEqual([200, 403]);
+      expect([await world.status(who, 'GET /ledger/_all_docs'), await world.status(who, 'PUT /ledger/a', {})]).toEqual([
+        200, 403,
+      ]);
     expect(await world.must('root', 'GET /ledger/_people')).toEqual({
       public: false,
       people: [{ name: anna, right: 'read' }],
@@ -381,8 +363,7 @@ describe('server admins', () => {
     expect(await world.must('root', `GET /${db}`)).toMatchObject({ owner: anna });
     expect((await world.must(world.person(['family']), 'GET /_shared')).databases).toEqual([byRole]);
     for (const who of [world.person(), undefined])
-      for (const method of ['GET', 'DELETE'])
-        expect(await world.status(who, `${method} /_shared?name=cleo`)).toBe(401);
+      for (const method of ['GET', 'DELETE']) expect(await world.status(who, `${method} /_shared?name=cleo`)).toBe(401);
   });
 
   test('page through the rights of a person without an account, with named roles and public databases', async () => {
@@ -450,8 +431,7 @@ describe('_news', () => {
     const until = await listen(ben, { databases: ['_shared'] });
     const changes = [
       async () => {},
-      async () =>
-        world.must(ben, `POST /${db}/_join`, { secret: await world.invite(anna, db, { right: 'read' }) }),
+      async () => world.must(ben, `POST /${db}/_join`, { secret: await world.invite(anna, db, { right: 'read' }) }),
       () => world.setRight(anna, db, ben, 'write'),
       () => world.must(anna, `DELETE /${db}`),
       () => world.setTemplate('news', {}),
@@ -507,11 +487,7 @@ describe('an account that is deleted', () => {
 
   test.each([
     ['from `_users`', () => world.addAccount('dora'), deleteAccount],
-    [
-      'by the person of a token',
-      async () => world.person(),
-      (name: string) => world.must(name, 'DELETE /_shared'),
-    ],
+    ['by the person of a token', async () => world.person(), (name: string) => world.must(name, 'DELETE /_shared')],
   ])(
     '%s leaves its databases to the earliest writer, and takes along those of nobody else',
     async (_, make, remove) => {
@@ -559,9 +535,7 @@ describe('an account that is deleted', () => {
     const hana = await world.addAccount('hana', ['staff']);
     const path = `/_users/org.couchdb.user:${hana}`;
     // The leader calls this after it has checked the edit, and before it hashes the password.
-    const checked = vi
-      .spyOn(UserUpkeep.prototype, 'beforeChange')
-      .mockImplementationOnce(() => deleteAccount(hana));
+    const checked = vi.spyOn(UserUpkeep.prototype, 'beforeChange').mockImplementationOnce(() => deleteAccount(hana));
     onTestFinished(() => checked.mockRestore());
     const withoutRevision = { name: hana, type: 'user', roles: ['staff'], password: 'new' };
     expect(await world.status(hana, `PUT ${path}`, withoutRevision)).toBe(409);
@@ -581,9 +555,7 @@ describe('an account that is deleted', () => {
     const { db } = await shared();
     const gina = await world.addAccount('gina');
     await deleteAccount(gina);
-    await expect
-      .poll(() => world.status('root', 'GET /_users/_local/tercet-sharing:gina'), patience)
-      .toBe(200);
+    await expect.poll(() => world.status('root', 'GET /_users/_local/tercet-sharing:gina'), patience).toBe(200);
     await world.setRight('root', db, gina, 'write');
     await world.addAccount(gina);
     expect(await world.people(db)).toHaveProperty(gina);
@@ -625,10 +597,7 @@ test('a creation that broke off at any step leaves a closed database, which the 
         throw failure('write_outcome_unknown');
       });
       expect(await own.status(anna, `PUT /${db}`).finally(() => spy.mockRestore())).toBe(503);
-      const refusals = [
-        await own.status(stranger, `PUT /${db}/a`, {}),
-        await own.status(undefined, `GET /${db}`),
-      ];
+      const refusals = [await own.status(stranger, `PUT /${db}/a`, {}), await own.status(undefined, `GET /${db}`)];
       expect(refusals).toEqual(when === 'before' ? [404, 404] : [403, 401]);
       made.push({ anna, db, strategy, repeat });
     }
@@ -694,10 +663,7 @@ test('a restore brings the people and invitations of its time, and the templates
   const ben = await target.addAccount('ben');
   await target.must(ben, `POST /${db}/_join`, { secret });
   await target.must(ben, `PUT /${db}/tea`, {});
-  await eventually(
-    async () => (await target.must(anna, `GET /${db}`)).doc_count === 2,
-    'both documents are there',
-  );
+  await eventually(async () => (await target.must(anna, `GET /${db}`)).doc_count === 2, 'both documents are there');
 });
 
 test("a reader who coordinates reads takes no refused repair for a fault, and a refusal for the size names no user's setting", async () => {
@@ -759,11 +725,7 @@ test('nodes that start again have the lists, and the function and size of a temp
         first(anna, `PUT /${db}/empty`, {}),
         first(anna, `PUT /${db}/long`, { text: 'x'.repeat(30_000) }),
       ]);
-      expect(answers).toMatchObject([
-        { json: { databases: [{ name: db }] } },
-        { status: 403 },
-        { status: 507 },
-      ]);
+      expect(answers).toMatchObject([{ json: { databases: [{ name: db }] } }, { status: 403 }, { status: 507 }]);
       expect(answers[0].json.rewound).toBeUndefined();
     };
     await Promise.all(made.map(check));
@@ -777,9 +739,7 @@ test('a witness gives the list of the leader', async () => {
   const witness = await own.addWitness();
   const list = { current: true, databases: [{ name: db, right: 'manage' }] };
   const line = `GET /_shared?name=${encodeURIComponent(anna)}`;
-  await expect
-    .poll(async () => (await own.as('root', line, undefined, witness)).json, patience)
-    .toMatchObject(list);
+  await expect.poll(async () => (await own.as('root', line, undefined, witness)).json, patience).toMatchObject(list);
   expect(await own.as(anna, 'GET /_shared', undefined, witness)).toMatchObject({ json: list });
   expect(await own.status(anna, 'GET /_shared?mark=none')).toBe(400);
 });

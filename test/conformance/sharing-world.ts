@@ -119,8 +119,7 @@ export async function openSharingWorld(
 
   for (const node of nodes)
     await eventually(
-      async () =>
-        (await status('root', 'GET /_users', undefined, node)) === 200 && (await node.fetch('/readyz')).ok,
+      async () => (await status('root', 'GET /_users', undefined, node)) === 200 && (await node.fetch('/readyz')).ok,
       `${node.name} is ready`,
     );
   await untilInRegions(regions, (at) => must('root', 'GET /_cluster', undefined, nodes[at]));

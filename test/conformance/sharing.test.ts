@@ -29,9 +29,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
   afterAll(() => world.close());
 
   const everywhere = (who: string | undefined, line: (node: TercetNode) => string, body?: unknown) =>
-    Promise.all(world.nodes.map((node) => world.status(who, line(node), body, node))).then((all) => [
-      ...new Set(all),
-    ]);
+    Promise.all(world.nodes.map((node) => world.status(who, line(node), body, node))).then((all) => [...new Set(all)]);
 
   describe.each(strategyNames)('a %s template', (strategy) => {
     async function shared() {
@@ -81,12 +79,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       await expect.poll(() => everywhere(reader, () => `GET /${db}/milk`), patience).toEqual([200]);
       expect(await everywhere(reader, ({ name }) => `PUT /${db}/_local/${name}`, {})).toEqual([201]);
       expect(await world.status(reader, `PUT /${db}/_local/long`, { text: 'x'.repeat(17_000) })).toBe(413);
-      for (const line of [
-        `PUT /${db}/tea`,
-        `POST /${db}`,
-        `DELETE /${db}/milk?rev=${rev}`,
-        `PUT /${db}/tea/leaf`,
-      ])
+      for (const line of [`PUT /${db}/tea`, `POST /${db}`, `DELETE /${db}/milk?rev=${rev}`, `PUT /${db}/tea/leaf`])
         expect(await everywhere(reader, () => line, {}), line).toEqual([403]);
       expect(await world.must(reader, `POST /${db}/_may_write`, { doc: {} })).toMatchObject({
         allowed: false,
@@ -129,10 +122,9 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
     test('lets only a manager delete the database, which then leaves all lists', async () => {
       const { anna, db } = await shared();
       const writer = await world.guest(anna, db, 'write');
-      expect([
-        await world.status(writer, `DELETE /${db}`),
-        await world.status(undefined, `DELETE /${db}`),
-      ]).toEqual([403, 401]);
+      expect([await world.status(writer, `DELETE /${db}`), await world.status(undefined, `DELETE /${db}`)]).toEqual([
+        403, 401,
+      ]);
       await world.must(anna, `DELETE /${db}`);
       expect(await world.status(anna, `DELETE /${db}`)).toBe(404);
       expect(await world.must(writer, 'GET /_shared')).toMatchObject({ current: true, databases: [] });
@@ -151,12 +143,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
         [ben, sides[0]],
         [anna, sides[1]],
       ])
-        await world.must(
-          who,
-          `POST /${db}/_bulk_docs`,
-          { docs: [{ _id: 'milk', _rev, who }], new_edits: false },
-          node,
-        );
+        await world.must(who, `POST /${db}/_bulk_docs`, { docs: [{ _id: 'milk', _rev, who }], new_edits: false }, node);
       await world.setRight(anna, db, ben, 'none');
       const read = async () => (await world.as(anna, `GET /${db}/milk?conflicts=true`, undefined, node)).json;
       await expect.poll(read, patience).toMatchObject({ who: ben, _conflicts: [sides[1]] });
@@ -190,9 +177,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const [node, body] = [world.nodes[0], { text: 'x'.repeat(60_000) }];
       const { rev } = await world.must(anna, `PUT /${db}/a`, body, node);
       // Another replica may take the next write, and counts only what it has.
-      await expect
-        .poll(() => everywhere(anna, () => `GET /${db}/a?consistency=eventual`), patience)
-        .toEqual([200]);
+      await expect.poll(() => everywhere(anna, () => `GET /${db}/a?consistency=eventual`), patience).toEqual([200]);
       expect(await world.as(anna, `PUT /${db}/b`, body, node)).toMatchObject({
         status: 507,
         json: { error: 'quota_exceeded' },
@@ -324,9 +309,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const withdrawn = await world.invite(anna, db, { right: 'read' });
       await world.must(anna, `DELETE /${db}/_invitations/${sha256(withdrawn)}`);
       const ended = await world.invite(anna, db, { right: 'read', days: 1e-9 });
-      await expect
-        .poll(async () => (await world.must(anna, `GET /${db}/_people`)).invitations, patience)
-        .toEqual([]);
+      await expect.poll(async () => (await world.must(anna, `GET /${db}/_people`)).invitations, patience).toEqual([]);
       const open = await world.invite(anna, db, { right: 'read' });
       for (const secret of [withdrawn, ended, 'wrong', sha256(open)])
         expect(await world.as(ben, `POST /${db}/_join`, { secret })).toMatchObject({

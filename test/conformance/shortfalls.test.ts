@@ -25,12 +25,7 @@ function run(command: typeof status, { url }: TercetNode, ...operands: string[])
   return running;
 }
 
-async function untilSaid(
-  { expect }: TestContext,
-  node: TercetNode,
-  code: number,
-  words: string,
-): Promise<void> {
+async function untilSaid({ expect }: TestContext, node: TercetNode, code: number, words: string): Promise<void> {
   await expect.poll(() => run(status, node)).toEqual({ code, text: expect.stringContaining(words) });
 }
 
@@ -59,10 +54,7 @@ test.concurrent('a silent learner holds up the copies of a grown cluster until i
     await ok(n1.url, 'POST', '/_cluster/nodes', { name, url: node.url });
     if (name === 'n3') await node.close();
   }
-  await eventually(
-    async () => (await call(n1.url, 'POST', '/_cluster/nodes/n2/promote')).status === 200,
-    'n2 votes',
-  );
+  await eventually(async () => (await call(n1.url, 'POST', '/_cluster/nodes/n2/promote')).status === 200, 'n2 votes');
   await untilSaid(context, n1, 1, 'There are too few copies of carts.');
   await untilSaid(context, n1, 1, 'Start n3, or use "tercet node remove"');
   expect(await risksAt(n1)).toEqual(['carts few_copies']);
@@ -108,10 +100,7 @@ test.concurrent('a database whose only owner was abandoned is read again when th
   const n1 = await world.openNode('n1', { dataDirectory });
   const n2 = await world.openNode('n2', { join: n1.url });
   await ok(n1.url, 'POST', '/_cluster/nodes', { name: 'n2', url: n2.url });
-  await eventually(
-    async () => (await call(n1.url, 'POST', '/_cluster/nodes/n2/promote')).status === 200,
-    'n2 votes',
-  );
+  await eventually(async () => (await call(n1.url, 'POST', '/_cluster/nodes/n2/promote')).status === 200, 'n2 votes');
   await eventually(async () => {
     await call(n1.url, 'DELETE', '/only');
     await ok(n1.url, 'PUT', '/only?strategy=leaderless&n=1');
@@ -160,8 +149,7 @@ test.concurrent('a database is named until its restore is complete', async (cont
   const [n1, n2] = await startThree(context);
   await ok(n1.url, 'PUT', '/carts?strategy=leaderless');
   await ok(n1.url, 'PUT', '/ledger?strategy=single-leader');
-  for (const name of ['carts', 'ledger'])
-    await ok(n1.url, 'PUT', `/${name}/_security`, { tercet_restoring: true });
+  for (const name of ['carts', 'ledger']) await ok(n1.url, 'PUT', `/${name}/_security`, { tercet_restoring: true });
   await untilSaid(context, n2, 1, 'The restore of carts, ledger is not complete. Documents may be missing');
   expect(await risksAt(n2)).toEqual(['carts restoring', 'ledger restoring']);
 

@@ -80,10 +80,7 @@ afterAll(() => world.close());
 
 it('a database is created through any node, and is there on all', async () => {
   for (const member of members) {
-    await eventually(
-      async () => (await ask(member, 'GET', '/ledger')).status === 200,
-      'the ledger is everywhere',
-    );
+    await eventually(async () => (await ask(member, 'GET', '/ledger')).status === 200, 'the ledger is everywhere');
     const { json } = await ask(member, 'GET', '/ledger/_replication');
     expect(json).toEqual({
       ...{ strategy: 'single-leader', ack: 'semi-sync', followers: 'majority' },
@@ -206,10 +203,7 @@ it('a minority takes no writes, reads what it has where asked to, and goes on by
   await stop(leader);
   await eventually(async () => (await ask(left, 'GET', '/_cluster')).json.leader === null, 'nobody leads');
   // Each of the two waits five seconds for a leader.
-  const [refused, unread] = await Promise.all([
-    ask(left, 'POST', '/ledger', {}),
-    ask(left, 'GET', '/ledger/e1'),
-  ]);
+  const [refused, unread] = await Promise.all([ask(left, 'POST', '/ledger', {}), ask(left, 'GET', '/ledger/e1')]);
   expect([refused.status, refused.json.error]).toEqual([503, 'no_leader']);
   expect(refused.headers.get('tercet-write')).toBe('did_not_happen');
   expect(unread.json.error).toBe('consistency_unavailable');

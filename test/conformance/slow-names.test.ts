@@ -80,10 +80,7 @@ test('a node returns to its cluster, forwards requests and replicates while the 
       target: target.replace('//', '//anna:password@'),
       continuous,
     });
-  await eventually(
-    async () => (await replicate(`${peers.n3}/notes`, true)) === 202,
-    'a replication to n3 begins',
-  );
+  await eventually(async () => (await replicate(`${peers.n3}/notes`, true)) === 202, 'a replication to n3 begins');
   await eventually(async () => (await replicate(`${peers.n2}/files-1`, false)) === 200, 'one to n2 ends');
   expect(hanging).toHaveLength(1);
 }, 60_000);

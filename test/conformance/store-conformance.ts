@@ -300,11 +300,7 @@ function describeOracle({ store, reopen }: Hand): void {
             else oracle.delete(hex(one.key));
           }
           const { from, to, reverse, limit } = query;
-          const found = await collect(
-            store(),
-            { from, to },
-            { reverse, ...(limit === undefined ? {} : { limit }) },
-          );
+          const found = await collect(store(), { from, to }, { reverse, ...(limit === undefined ? {} : { limit }) });
           expect(found.map(({ key, value }) => [hex(key), hex(value)])).toEqual(expectedOf(oracle, query));
           for (const one of batch)
             expect(hexOrNothing(store().get(one.key))).toBe(hexOrNothing(oracle.get(hex(one.key))));
@@ -326,13 +322,8 @@ interface Query extends KeyRange {
 }
 
 /** Hex digits sort as the bytes they stand for do. */
-function expectedOf(
-  oracle: ReadonlyMap<string, Uint8Array>,
-  { from, to, reverse, limit }: Query,
-): string[][] {
-  const entries = [...oracle]
-    .filter(([key]) => key >= hex(from) && key < hex(to))
-    .sort(([a], [b]) => (a < b ? -1 : 1));
+function expectedOf(oracle: ReadonlyMap<string, Uint8Array>, { from, to, reverse, limit }: Query): string[][] {
+  const entries = [...oracle].filter(([key]) => key >= hex(from) && key < hex(to)).sort(([a], [b]) => (a < b ? -1 : 1));
   if (reverse) entries.reverse();
   return entries.slice(0, limit).map(([key, value]) => [key, hex(value)]);
 }

@@ -20,9 +20,7 @@ beforeAll(async () => {
   const names = ['n1', 'n2', 'n3'];
   const ports = await freePorts(names.length);
   const peers = Object.fromEntries(names.map((name, index) => [name, `http://127.0.0.1:${ports[index]}`]));
-  const nodes = names.map((name, index) =>
-    world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }),
-  );
+  const nodes = names.map((name, index) => world.openNode(name, { listen: `127.0.0.1:${ports[index]}`, peers }));
   urls = (await Promise.all(nodes)).map(({ url }) => url);
   [first, second] = urls as [string, string];
   const dataDirectory = await world.directory();
@@ -137,9 +135,7 @@ describe.each(origins)('a %s database of three nodes that was created as %s', (s
     await expect.poll(() => ok(first, 'GET', `${path}/_revs_limit`), { timeout: 15_000 }).toBe(3);
     const _revisions = { start: 8, ids: [...'hgf'] };
     expect(await ok(first, 'GET', `${path}/old?revs=true`)).toMatchObject({ _revisions });
-    expect(await ok(first, 'GET', `${path}/old?revs=true&open_revs=all`)).toMatchObject([
-      { ok: { _revisions } },
-    ]);
+    expect(await ok(first, 'GET', `${path}/old?revs=true&open_revs=all`)).toMatchObject([{ ok: { _revisions } }]);
     expect((await ok(first, 'GET', `${path}/old?revs_info=true`))._revs_info).toHaveLength(3);
   });
 

@@ -46,9 +46,7 @@ async function create(replication: object) {
 }
 
 const allHave = (at: readonly string[], count: number) =>
-  Promise.all(
-    at.map((url) => expect.poll(async () => (await ok(url, 'GET', '')).doc_count, patience).toBe(count)),
-  );
+  Promise.all(at.map((url) => expect.poll(async () => (await ok(url, 'GET', '')).doc_count, patience).toBe(count)));
 
 describe('an admin', { timeout: 90_000 }, () => {
   test('is told by a dry run what would be copied and promised, and nothing changes', async () => {
@@ -98,9 +96,7 @@ describe('an admin', { timeout: 90_000 }, () => {
     await ok(at[1], 'DELETE', '/_replication');
     const last_switch = { id, outcome: 'taken_back', reason: 'An admin cancelled it.' };
     for (const url of at)
-      await expect
-        .poll(() => ok(url, 'GET', '/_replication'), patience)
-        .toMatchObject({ ...multi, last_switch });
+      await expect.poll(() => ok(url, 'GET', '/_replication'), patience).toMatchObject({ ...multi, last_switch });
     expect((await call(at[1], 'DELETE', '/_replication')).status).toBe(404);
     await allHave(at, 1);
   });
@@ -211,9 +207,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     const { last_seq: since } = JSON.parse(await feed.text());
     await ok(at[0], 'PUT', '/after', {});
     for (const url of at)
-      expect((await ok(url, 'GET', `/_changes?feed=longpoll&since=${since}`)).results).toMatchObject([
-        { id: 'after' },
-      ]);
+      expect((await ok(url, 'GET', `/_changes?feed=longpoll&since=${since}`)).results).toMatchObject([{ id: 'after' }]);
   });
 
   test('readers of feeds in different orders skip nothing, wherever they stood, and those at the end repeat nothing', async () => {
@@ -222,9 +216,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     for (let round = 0; round < 2; round++)
       await Promise.all(at.map((url) => ok(url, 'POST', '/_bulk_docs', { docs: docs() })));
     await allHave(at, 60);
-    const readers = at.flatMap((url) =>
-      [5, 10, 25, 55, 60].map((limit) => ({ limit, reader: new Reader(url) })),
-    );
+    const readers = at.flatMap((url) => [5, 10, 25, 55, 60].map((limit) => ({ limit, reader: new Reader(url) })));
     for (const { limit, reader } of readers) await reader.read(`&limit=${limit}`);
     await switchTo(urls, name, single);
     for (const { limit, reader } of readers) {
@@ -256,8 +248,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     const [source, target] = [await create(multi), await create(single)];
     await ok(source.at[1], 'POST', '/_bulk_docs', { docs: Array.from({ length: 20 }, () => ({})) });
     await allHave(source.at, 20);
-    const replicate = () =>
-      ok(urls[1], 'POST', '/_replicate', { source: source.at[1], target: target.at[1] });
+    const replicate = () => ok(urls[1], 'POST', '/_replicate', { source: source.at[1], target: target.at[1] });
     await replicate();
     await switchTo(urls, source.name, single);
     await switchTo(urls, target.name, multi);
@@ -328,10 +319,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     const { at, name } = await create(single);
     const editors = [urls[0], urls[2]].map((url) => openEditor(url, name, 'page'));
     onTestFinished(() => editors.forEach((editor) => void editor.close()));
-    await eventually(
-      async () => editors.every(({ provider }) => provider.synced),
-      'the editors are connected',
-    );
+    await eventually(async () => editors.every(({ provider }) => provider.synced), 'the editors are connected');
     const typed: string[] = [];
     const type = () => editors[typed.push(`w${typed.length}`) % 2]!.text.insert(0, `${typed.at(-1)} `);
     const typing = setInterval(type, 20);
@@ -339,9 +327,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     type();
     const stored = at.map((url) => async () => (await call(url, 'GET', '/page')).body.text ?? '');
     for (const read of [...editors.map((editor) => editor.read), ...stored])
-      await expect
-        .poll(async () => (await read()).match(/\S+/g)?.toSorted(), patience)
-        .toEqual(typed.toSorted());
+      await expect.poll(async () => (await read()).match(/\S+/g)?.toSorted(), patience).toEqual(typed.toSorted());
   });
 
   test('a node alone keeps its documents and its readers, also through a restart', async () => {
@@ -354,9 +340,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     await alone.close();
     alone = await world.openNode('alone', { dataDirectory });
     await ok(alone.url, 'PUT', '/own/second', {});
-    expect((await ok(alone.url, 'GET', `/own/_changes?since=${since}`)).results).toMatchObject([
-      { id: 'second' },
-    ]);
+    expect((await ok(alone.url, 'GET', `/own/_changes?since=${since}`)).results).toMatchObject([{ id: 'second' }]);
   });
 
   // It stops a node, so it comes last.

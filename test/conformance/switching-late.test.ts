@@ -72,10 +72,7 @@ async function expectEverythingAt(url: string): Promise<void> {
       await expect.poll(() => idsAt(at, name), patience).toEqual(['_design/ids', 'after', 'alone', 'both']);
     expect((await ok(url, 'GET', `/${name}`)).replication).toMatchObject(switches[name][1]);
   }
-  const ledgerAt = async (at: string) => [
-    await contentOf(`${at}/ledger`),
-    (await ok(at, 'GET', '/ledger')).update_seq,
-  ];
+  const ledgerAt = async (at: string) => [await contentOf(`${at}/ledger`), (await ok(at, 'GET', '/ledger')).update_seq];
   await expect
     .poll(async () => (await ok(url, 'GET', '/_all_dbs')).filter((name: string) => name[0] !== '_'), patience)
     .toEqual(names.toSorted());
@@ -94,10 +91,7 @@ test('three databases switch while a node with writes of its own is away', async
     firstRevisions.set(name, (await ok(urls[0]!, 'PUT', `/${name}/both`, {})).rev);
     for (const url of [...urls, away.url])
       await expect
-        .poll(
-          async () => (await call(url, 'GET', `/${name}/_design/ids/_view/all`)).body.total_rows,
-          patience,
-        )
+        .poll(async () => (await call(url, 'GET', `/${name}/_design/ids/_view/all`)).body.total_rows, patience)
         .toBe(1);
   }
   await away.close();
@@ -155,9 +149,7 @@ test('a region that was away as a whole gets the databases that became multi-lea
     await expect.poll(() => idsAt(returned[0]!, name), patience).toContain('both');
     await ok(returned[0]!, 'PUT', `/${name}/west`, {});
     for (const url of [...urls, ...returned])
-      await expect
-        .poll(() => idsAt(url, name), patience)
-        .toEqual(['_design/ids', 'after', 'alone', 'both', 'west']);
+      await expect.poll(() => idsAt(url, name), patience).toEqual(['_design/ids', 'after', 'alone', 'both', 'west']);
   }
 }, 120_000);
 
@@ -180,10 +172,7 @@ test('a deposed leader brings a write that it alone had into a database that has
   const text = 'only on n1';
   const { send } = PeerLink.prototype;
   const broken = new Set<PeerLink>();
-  const breaking = vi.spyOn(PeerLink.prototype, 'send').mockImplementation(function (
-    this: PeerLink,
-    ...sent
-  ) {
+  const breaking = vi.spyOn(PeerLink.prototype, 'send').mockImplementation(function (this: PeerLink, ...sent) {
     if (Buffer.concat(piecesOf(sent[1])).includes(text)) broken.add(this);
     return broken.has(this) ? 'sent' : send.apply(this, sent);
   });
@@ -201,7 +190,5 @@ test('a deposed leader brings a write that it alone had into a database that has
     await expect
       .poll(async () => (await call(url, 'GET', '/log/entry?attachments=true')).body, patience)
       .toMatchObject({ text, _attachments: { file } });
-  await expect
-    .poll(async () => String(await ok(deposed, 'GET', '/_all_dbs')), patience)
-    .not.toContain('-local-');
+  await expect.poll(async () => String(await ok(deposed, 'GET', '/_all_dbs')), patience).not.toContain('-local-');
 }, 120_000);

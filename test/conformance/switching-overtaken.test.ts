@@ -125,14 +125,10 @@ test('a download goes on, although the records of its replica are gone', { timeo
   await ok(urls[0]!, 'PUT', '/download?strategy=multi-leader');
   const content = randomBytes(600_000);
   await fetch(`${urls[0]}/download/note/file`, { method: 'PUT', body: content });
-  for (const url of urls)
-    await expect.poll(async () => (await call(url, 'GET', '/download/note')).status).toBe(200);
+  for (const url of urls) await expect.poll(async () => (await call(url, 'GET', '/download/note')).status).toBe(200);
   const { read } = Blobs.prototype;
   const held: (() => void)[] = [];
-  const pausing = vi.spyOn(Blobs.prototype, 'read').mockImplementation(async function* (
-    this: Blobs,
-    ...wish
-  ) {
+  const pausing = vi.spyOn(Blobs.prototype, 'read').mockImplementation(async function* (this: Blobs, ...wish) {
     for await (const chunk of read.apply(this, wish)) {
       yield chunk;
       if (held.length < urls.length) await new Promise<void>((goOn) => held.push(goOn));

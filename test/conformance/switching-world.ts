@@ -7,10 +7,7 @@ import { freePorts } from '../ports.ts';
 import { call, eventually, ok, untilInRegions, type World } from './replication-world.ts';
 
 /** @param regions one for each node; undefined: the node has none */
-export async function openCluster(
-  world: World,
-  regions: readonly (string | undefined)[],
-): Promise<TercetNode[]> {
+export async function openCluster(world: World, regions: readonly (string | undefined)[]): Promise<TercetNode[]> {
   const ports = await freePorts(regions.length);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const nodes = await Promise.all(
@@ -73,8 +70,7 @@ class Session {
   readonly #marks = new Map<string, string>();
 
   note({ headers }: Response): void {
-    for (const mark of headers.get('tercet-position')!.split(','))
-      this.#marks.set(mark.replace(/\d+$/, ''), mark);
+    for (const mark of headers.get('tercet-position')!.split(',')) this.#marks.set(mark.replace(/\d+$/, ''), mark);
   }
 
   headers(): Record<string, string> {
@@ -114,10 +110,7 @@ export class Load {
   /** Resolves when each client has made a few more requests. */
   async goesOn(): Promise<void> {
     const before = [...this.#rounds];
-    await eventually(
-      async () => this.#rounds.every((now, at) => now >= before[at]! + 3),
-      'all clients go on',
-    );
+    await eventually(async () => this.#rounds.every((now, at) => now >= before[at]! + 3), 'all clients go on');
   }
 
   async stop(): Promise<void> {

@@ -46,22 +46,16 @@ describe.each([
     await ok(first, 'PUT', '/_local/note', { kept: true });
     content = await contentOf(first);
     instance = (await ok(first, 'GET', '')).instance_start_time;
-    [sleepers, readers] = [0, 1].map(() => databaseUrls.map((url) => new Reader(url))) as [
-      Reader[],
-      Reader[],
-    ];
+    [sleepers, readers] = [0, 1].map(() => databaseUrls.map((url) => new Reader(url))) as [Reader[], Reader[]];
     for (const reader of [...sleepers, ...readers]) await reader.read();
   }, 60_000);
 
   afterAll(() => world.close());
 
-  const ofLoad = (revisions: Iterable<[string, string]>) =>
-    new Map([...revisions].filter(([id]) => !(id in content)));
+  const ofLoad = (revisions: Iterable<[string, string]>) => new Map([...revisions].filter(([id]) => !(id in content)));
 
   async function expectAllSeen(reader: Reader): Promise<void> {
-    await expect
-      .poll(() => reader.read().then(() => ofLoad(reader.revisions)), patience)
-      .toEqual(acknowledged);
+    await expect.poll(() => reader.read().then(() => ofLoad(reader.revisions)), patience).toEqual(acknowledged);
     expect([...reader.repeated].filter((id) => id in content)).toEqual([]);
   }
 

@@ -54,11 +54,7 @@ it.each<[string, number, readonly Writer[]]>([
   ['a client has pulled a merge with a side that has gone on since', 13, ['stateless', 'stateless']],
   ['a client drops a state that began after the common ancestor', 153, ['http', 'older', 'stateless']],
   ['a client has dropped the state of the common ancestor', 74, ['typist', 'stale', 'stateless']],
-  [
-    'a client has pulled a merge with a side that is older than the common ancestor',
-    554,
-    ['stateless', 'stateless'],
-  ],
+  ['a client has pulled a merge with a side that is older than the common ancestor', 554, ['stateless', 'stateless']],
 ])('no merge is wrong when %s', (_, seed, writers) => {
   const story = new TextStory(seed, { writers });
   expect(story.play()).not.toBe('endless');

@@ -6,12 +6,7 @@
 import { simpleDiffString } from 'lib0/diff';
 import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
 import { type Digest, generationOf, type Revision, revisionOf } from '../../src/document/graph/revision.ts';
-import {
-  addRevision,
-  emptyGraph,
-  nodeOf,
-  type RevisionGraph,
-} from '../../src/document/graph/revision-graph.ts';
+import { addRevision, emptyGraph, nodeOf, type RevisionGraph } from '../../src/document/graph/revision-graph.ts';
 import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
 import { derivedTombstone, treeLeaves } from '../../src/document/graph/tree-projection.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
@@ -69,8 +64,7 @@ const parsed = (bytes: Uint8Array): JsonObject => JSON.parse(new TextDecoder().d
 const wordOf = (line: number, count: number) => `t${String(line).padStart(2, '0')}e${count}t`;
 const lineOf = (word = '') => Number.parseInt(word.slice(1), 10);
 const wordsIn = (text: unknown): readonly string[] => String(text).match(/\S+/g) ?? [];
-const liveLeaves = ({ graph }: StoryNode) =>
-  graph.leaves.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
+const liveLeaves = ({ graph }: StoryNode) => graph.leaves.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
 
 export class TextStory {
   merges = 0;
@@ -257,8 +251,7 @@ export class TextStory {
   /** As replication does: only leaves have bodies, and of earlier merges only the tree parent is told. */
   #copy(from: RevisionGraph, node: StoryNode, parentsMax?: number): void {
     for (const { deleted, derivedFrom, revision } of treeLeaves(from, digest)) {
-      const path =
-        derivedFrom === undefined ? pathOf(from, revision) : pathOfDerived(from, revision, derivedFrom);
+      const path = derivedFrom === undefined ? pathOf(from, revision) : pathOfDerived(from, revision, derivedFrom);
       if (deleted) node.graph = addPath(node.graph, path, { deleted, stored: true }, digest).graph;
       else this.#bring(node, this.#written.get(revision)!, parentsMax);
     }
@@ -280,8 +273,7 @@ export class TextStory {
     const bodies = sides.map(({ body }) => body);
     if (
       bodies.every(
-        (body) =>
-          JSON.stringify(body) === JSON.stringify(bodies[0]) || textRule.areEqualTexts(body, bodies[0]!),
+        (body) => JSON.stringify(body) === JSON.stringify(bodies[0]) || textRule.areEqualTexts(body, bodies[0]!),
       )
     ) {
       for (const side of live.slice(1)) add(derivedTombstone(side, digest), [side], true);

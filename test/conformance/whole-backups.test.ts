@@ -74,8 +74,7 @@ describe('while a backup waits for its reader', () => {
 
   async function editedAndCompacted(name: string, node: TercetNode): Promise<void> {
     const at = (line: string, body?: object) => world.must('root', line, body, node);
-    const all = async () =>
-      (await at(`GET /${name}/_all_docs`)).rows as { id: string; value: { rev: string } }[];
+    const all = async () => (await at(`GET /${name}/_all_docs`)).rows as { id: string; value: { rev: string } }[];
     for (const round of [1, 2, 3]) {
       const docs = (await all()).map(({ id, value }) => ({ _id: id, _rev: value.rev, round }));
       await at(`POST /${name}/_bulk_docs`, { docs });
@@ -140,9 +139,9 @@ describe('while a backup waits for its reader', () => {
       code: 3,
       text: lack,
     });
-    await expect(
-      runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--replace'),
-    ).rejects.toThrow('lacks the rest');
+    await expect(runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--replace')).rejects.toThrow(
+      'lacks the rest',
+    );
     expect((await world.must('root', 'GET /copy/_all_docs')).rows).toMatchObject([{ id: 'a' }]);
   }, 60_000);
 });
@@ -151,8 +150,7 @@ test('values that the disk has damaged cost only their documents, which the back
   const app = await startTestApp({ admins: { root: 'word' } });
   const target = await openSharingWorld([undefined]);
   onTestFinished(async () => void (await Promise.all([app.close(), target.close()])));
-  const ask = (method: string, path: string, body?: object) =>
-    app.request(method, path, body, target.loginOf('root'));
+  const ask = (method: string, path: string, body?: object) => app.request(method, path, body, target.loginOf('root'));
   const docs = [{ _id: 'a' }, { _id: 'b' }, { _id: 'c', _attachments: photo }, { _id: 'd' }];
   for (const name of ['damaged', 'sound']) {
     await ask('PUT', `/${name}`);
@@ -162,9 +160,7 @@ test('values that the disk has damaged cost only their documents, which the back
   app.spoil(keys.ofText(keyKinds.head, 'b'));
   app.spoil(keys.blob(sha256('white')));
   const file = await newFile();
-  const lacks = expect.stringMatching(
-    /lacks data of damaged: .*document "b".*\n.*lacks the document "c" of damaged/,
-  );
+  const lacks = expect.stringMatching(/lacks data of damaged: .*document "b".*\n.*lacks the document "c" of damaged/);
   expect(await runOn(file, backup, app)).toEqual({ code: 3, text: lacks });
   await ask('GET', '/_backup');
   expect((await ask('GET', '/metrics')).text).not.toContain('last_backup');
@@ -197,9 +193,7 @@ test('a node that is down costs only the data that it alone holds, and the backu
   await world.stop(lost);
   const missing = [...ownerOf.keys()].filter((name) => ownerOf.get(name) === lost.name);
   const told = await runOn(file, backup, other);
-  const lacks = missing.map(
-    (name) => `The backup lacks the database ${name}: No node can read it. ${lost.name}:`,
-  );
+  const lacks = missing.map((name) => `The backup lacks the database ${name}: No node can read it. ${lost.name}:`);
   expect(told.code).toBe(3);
   for (const lack of lacks) expect(told.text).toContain(lack);
   expect(await countedAt(world, other)).toBe(false);
@@ -215,9 +209,7 @@ test('a node that is down costs only the data that it alone holds, and the backu
   onTestFinished(() => target.close());
   const restored = await runOn(`${file}.incomplete`, restore, target.nodes[0]!);
   for (const lack of lacks) expect(restored).toEqual({ code: 3, text: expect.stringContaining(lack) });
-  expect((await runOn(`${file}.incomplete`, restore, target.nodes[0]!, '--database', saved[0]!)).code).toBe(
-    0,
-  );
+  expect((await runOn(`${file}.incomplete`, restore, target.nodes[0]!, '--database', saved[0]!)).code).toBe(0);
   for (const name of ownerOf.keys())
     expect(await target.status('root', `GET /${name}/cart`)).toBe(missing.includes(name) ? 404 : 200);
 

@@ -220,11 +220,7 @@ test('an import goes on behind other pages and stops when asked; a pasted list i
   await site.call('PUT', '/lines');
   const hands = await open('import?db=lines');
   const { page, press, type, see } = hands;
-  await chooseFile(
-    hands,
-    'lines.gz',
-    gzipSync(Array.from({ length: 1_500 }, (_, at) => `{"at":${at}}`).join('\n')),
-  );
+  await chooseFile(hands, 'lines.gz', gzipSync(Array.from({ length: 1_500 }, (_, at) => `{"at":${at}}`).join('\n')));
   let release = () => {};
   const held = new Promise<void>((resolve) => {
     release = resolve;
@@ -260,9 +256,7 @@ test('settings change, and those that the person has not touched stay as others 
   await site.call('PUT', '/orders/_replication', { ack_timeout_ms: 7_000 });
   await press('Save');
   await see(/^Saved$/);
-  await expect
-    .poll(() => read('/orders/_replication'))
-    .toMatchObject({ ack: 'async', ack_timeout_ms: 7_000 });
+  await expect.poll(() => read('/orders/_replication')).toMatchObject({ ack: 'async', ack_timeout_ms: 7_000 });
   await expect.poll(() => read('/orders/_revs_limit')).toBe(50);
 
   await page.goto(addressOf('settings?db=carts'));

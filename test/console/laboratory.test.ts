@@ -85,30 +85,26 @@ describe('every scenario', () => {
   ] as const;
 
   // In a usual run the looks take turns, so that each story opens once.
-  it.each(looks)(
-    'runs in Chromium as in Node, and fits a $screen in $locale',
-    { timeout: 180_000 },
-    async (look) => {
-      const { screen, locale, colorScheme } = look;
-      const page = await open();
-      await page.setViewportSize(screens[screen]);
-      await page.emulateMedia({ colorScheme });
-      const photograph = await cameraOf(page);
-      const scenarios = await Promise.all([...catalog, freePlay].map(({ id }) => loadScenario(id)));
-      const stories = scenarios.flatMap(({ id, stories }) => stories.map((_, story) => ({ id, story })));
-      for (const [index, { id, story }] of stories.entries()) {
-        const hasTurn = looks[index % looks.length] === look;
-        for (const seed of hasTurn ? seeds : seeds.slice(0, Number(isWhole))) {
-          const { run, hashAt } = await played(id, { story, seed });
-          await follow(page, `${hashAt(0)}&lang=${locale}`);
-          expect
-            .soft(await page.evaluate(leafThrough), `${id}, story ${story}, seed ${seed}`)
-            .toEqual(run.chapters.map(({ title }) => title[locale]));
-        }
-        if (isWhole) await photograph(`laboratory/${screen}-${locale}/${id}-${story}`);
+  it.each(looks)('runs in Chromium as in Node, and fits a $screen in $locale', { timeout: 180_000 }, async (look) => {
+    const { screen, locale, colorScheme } = look;
+    const page = await open();
+    await page.setViewportSize(screens[screen]);
+    await page.emulateMedia({ colorScheme });
+    const photograph = await cameraOf(page);
+    const scenarios = await Promise.all([...catalog, freePlay].map(({ id }) => loadScenario(id)));
+    const stories = scenarios.flatMap(({ id, stories }) => stories.map((_, story) => ({ id, story })));
+    for (const [index, { id, story }] of stories.entries()) {
+      const hasTurn = looks[index % looks.length] === look;
+      for (const seed of hasTurn ? seeds : seeds.slice(0, Number(isWhole))) {
+        const { run, hashAt } = await played(id, { story, seed });
+        await follow(page, `${hashAt(0)}&lang=${locale}`);
+        expect
+          .soft(await page.evaluate(leafThrough), `${id}, story ${story}, seed ${seed}`)
+          .toEqual(run.chapters.map(({ title }) => title[locale]));
       }
-    },
-  );
+      if (isWhole) await photograph(`laboratory/${screen}-${locale}/${id}-${story}`);
+    }
+  });
 
   /** Gives the title of each chapter, followed by its flaws and by warnings, such as that of another fingerprint. */
   const leafThrough = `(async () => {
@@ -202,9 +198,7 @@ describe('a story', () => {
     await follow(page, '#lab?scenario=three-copies');
     await toEnd(page);
     await figure(page, 'Minsu').getByRole('button').click();
-    expect((await causes.allInnerTexts()).join()).toMatch(
-      /Minsu Write: Seoul · semi-sync.*n\d → n\d.*Saved: Seoul$/s,
-    );
+    expect((await causes.allInnerTexts()).join()).toMatch(/Minsu Write: Seoul · semi-sync.*n\d → n\d.*Saved: Seoul$/s);
     await causes.filter({ hasText: 'entries · Seoul' }).click();
     expect(await page.locator('.lab-change mark').first().innerText()).toContain('log up to');
     await inspect(page, 'laboratory/why', ['desktop']);
@@ -258,17 +252,11 @@ describe('a person who leaves the script', () => {
       await toEnd(page);
     }
     expect(await figure(page, 'Minsu').innerText()).toContain(`Read: ${value}`);
-    for (const name of ['Kill', 'Restart', 'Pause', 'Cut → n2', 'Cut ⇄ n3'])
-      await button(page, name).press('Enter');
+    for (const name of ['Kill', 'Restart', 'Pause', 'Cut → n2', 'Cut ⇄ n3']) await button(page, name).press('Enter');
     await page.getByRole('combobox', { name: 'Delay' }).selectOption('100');
     await page.getByRole('combobox', { name: 'Clock rate' }).selectOption('200');
     expect(await figure(page, 'n1').innerText()).toMatch(/paused.*\+100 ms.*2×.*Cut → n2, Cut → n3/s);
-    expect(await button(page, /^Mend/).allInnerTexts()).toEqual([
-      'Mend → n2',
-      'Mend ⇄ n3',
-      'Mend → n3',
-      'Mend ← n3',
-    ]);
+    expect(await button(page, /^Mend/).allInnerTexts()).toEqual(['Mend → n2', 'Mend ⇄ n3', 'Mend → n3', 'Mend ← n3']);
     await inspect(page, 'laboratory/faults', ['phone']);
 
     const link = await sharedLink(page);
@@ -279,8 +267,7 @@ describe('a person who leaves the script', () => {
 
   it('moves N, R and W, and sees stale reads come and go', async () => {
     const page = await open('#lab?scenario=n-r-w');
-    const slide = (name: string, value: number) =>
-      page.getByRole('slider', { name: `${name} =` }).fill(`${value}`);
+    const slide = (name: string, value: number) => page.getByRole('slider', { name: `${name} =` }).fill(`${value}`);
     await slide('N', 4);
     await slide('R', 1);
     await slide('W', 1);
@@ -311,12 +298,8 @@ it('has the scenarios to which the manual links, and the manual links to all of 
   const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
     name.endsWith('.md'),
   );
-  const links = pages.flatMap(
-    (name) => readFileSync(join(root, 'docs', name), 'utf8').match(/#lab\?[^)\s']+/g) ?? [],
-  );
-  expect(new Set(links.map((link) => parseLink(link).scenario))).toEqual(
-    new Set(catalog.map(({ id }) => id)),
-  );
+  const links = pages.flatMap((name) => readFileSync(join(root, 'docs', name), 'utf8').match(/#lab\?[^)\s']+/g) ?? []);
+  expect(new Set(links.map((link) => parseLink(link).scenario))).toEqual(new Set(catalog.map(({ id }) => id)));
 });
 
 it('says what is wrong with a link', async () => {
@@ -360,9 +343,7 @@ it('opens from a folder of a plain web server, with at most 150 KB for the first
   await page.locator('.lab-welcome').getByRole('link').click();
   await figure(page, 'n1').waitFor();
 
-  const urls = await page.evaluate<string[]>(
-    'performance.getEntriesByType("resource").map(({ name }) => name)',
-  );
+  const urls = await page.evaluate<string[]>('performance.getEntriesByType("resource").map(({ name }) => name)');
   expect(new Set(urls.map((url) => new URL(url).origin))).toEqual(new Set([new URL(base).origin]));
   const files = ['index.html', ...new Set(urls.filter((url) => url.startsWith(base)))];
   const sizes = files.map((file) => gzipSync(readFileSync(join(folder, file.replace(base, '')))).length);

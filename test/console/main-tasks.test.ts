@@ -9,9 +9,7 @@ import { openSite, type Site } from './site.ts';
 import { inspect, newVisitor, signIn, type Visitor } from './visit.ts';
 
 const combinations = (['mouse', 'keyboard'] as const).flatMap((by) =>
-  ['directly', 'behind a prefix'].flatMap((way) =>
-    ['without admins', 'signed in'].map((who) => ({ by, way, who })),
-  ),
+  ['directly', 'behind a prefix'].flatMap((way) => ['without admins', 'signed in'].map((who) => ({ by, way, who }))),
 );
 // The tests of the other files use the mouse, and go to nodes without admins directly.
 const chosen = process.env.TERCET_SCREENS === 'all' ? combinations : combinations.slice(-1);
@@ -74,9 +72,7 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     await press('Save');
     await see(/^Saved$/);
     expect(await read(path)).toContain(`"account":${longNumber},"state":"paid"`);
-    const file = await page.request.get(
-      (await page.getByRole('link', { name: '영수증' }).getAttribute('href'))!,
-    );
+    const file = await page.request.get((await page.getByRole('link', { name: '영수증' }).getAttribute('href'))!);
     expect([await file.text(), file.headers()['content-security-policy']]).toEqual(['<p>paid', 'sandbox']);
 
     await follow(/^3-/);
@@ -108,9 +104,7 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     await follow('orders');
     await follow('plans/dinner');
     expect(await page.getByRole('region', { name: 'Base' }).innerText()).toContain('Dinner on Friday');
-    expect(await page.getByRole('region', { name: 'Side 2' }).locator('ins').allInnerTexts()).toContain(
-      'Lunch',
-    );
+    expect(await page.getByRole('region', { name: 'Side 2' }).locator('ins').allInnerTexts()).toContain('Lunch');
     await press('Keep side 2');
     await everywhere({ title: 'Lunch on Friday' });
     await press('Undo');
@@ -156,16 +150,13 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
     await press('Save');
     await see(/^Saved$/);
     expect(JSON.parse(await read('/archive/_security')).members.names).toEqual(['Kim, 민지']);
-    expect(await site.call('POST', '/_session', { name: 'Kim, 민지', password: 'sesame' })).toContain(
-      '"ok":true',
-    );
+    expect(await site.call('POST', '/_session', { name: 'Kim, 민지', password: 'sesame' })).toContain('"ok":true');
   });
 
   test('a write is traced for each strategy and each way to acknowledge, and the laboratory plays the trace', async () => {
     for (const strategy of new Set(traces.map(([name]) => name))) {
       await site.call('PUT', `/${strategy}?strategy=${strategy}`);
-      for (const node of [0, 1, 2])
-        await expect.poll(() => read(`/${strategy}`, node)).toContain('doc_count');
+      for (const node of [0, 1, 2]) await expect.poll(() => read(`/${strategy}`, node)).toContain('doc_count');
     }
     const { page, press, follow, type, choose, see } = await open('trace');
     for (const [strategy, wait, disks] of traces) {
@@ -174,8 +165,7 @@ describe.each(chosen)('by $by, $way, $who', ({ by, way, who }) => {
       const [write] = await Promise.all([page.waitForResponse(/\/trace-/), press('Write and trace')]);
       await see(new URL(write.url()).pathname.split('/').at(-1)!);
       await expect.poll(() => page.locator('td button:text-is("on disk")').count()).toBe(3);
-      const [, byThen = ''] =
-        /On disk by then: (.*?)\./.exec(await page.getByRole('status').innerText()) ?? [];
+      const [, byThen = ''] = /On disk by then: (.*?)\./.exec(await page.getByRole('status').innerText()) ?? [];
       expect(byThen.match(/n\d/g)?.length, `${strategy} ${wait}`).toBeGreaterThanOrEqual(disks);
       // With several disks the last one decides which steps stand out, and that may be the leader's own.
       const awaited = await page.locator('tr:has(.badge) button').allTextContents();

@@ -28,12 +28,7 @@ beforeAll(async () => {
     password: 'sesame',
   });
   await site.call('PUT', '/orders/_security', { members: { roles: ['staff'] } });
-  await site.call(
-    'PUT',
-    '/_replicator/archive',
-    { source: 'orders', target: 'archive', create_target: true },
-    2,
-  );
+  await site.call('PUT', '/_replicator/archive', { source: 'orders', target: 'archive', create_target: true }, 2);
   await site.call(
     'PUT',
     '/_replicator/imports',
@@ -76,39 +71,33 @@ const pictures = [
   ['cluster', 'cluster', '.cluster-events li'],
 ] as const;
 
-test.each(['en', 'ko'])(
-  'the pages have no barriers in the language %s',
-  { timeout: 120_000 },
-  async (locale) => {
-    const { page, press } = await open('databases');
-    if (locale === 'ko') await press('한국어');
-    // The languages and the screens share the pages, unless all pictures are wanted.
-    const own = pictures.filter(
-      (_, at) => process.env.TERCET_SCREENS === 'all' || (at % 2 === 0) === (locale === 'en'),
-    );
-    for (const [at, [name, place, sign]] of own.entries()) {
-      await page.goto(addressOf(place));
-      await page.locator(sign).first().waitFor();
-      await inspect(page, `console/${name}-${locale}`, [at % 2 === 0 ? 'desktop' : 'phone']);
-    }
-    if (locale === 'en') {
-      await page.goto(addressOf('document?db=notes&id=dinner'));
-      await page.locator('.graph a').first().click();
-      await page.locator('ins').first().waitFor();
-      await inspect(page, 'console/comparison-en', ['phone']);
-    } else {
-      await page.goto(addressOf('trace?db=carts'));
-      await press('쓰고 추적하기');
-      await page.locator('.trace-steps').waitFor();
-      await inspect(page, 'console/trace-ko', ['phone']);
-      await page.goto(addressOf('databases'));
-      await page.getByRole('button', { name: '새 데이터베이스' }).click();
-      await inspect(page, 'console/new-database-ko', ['phone']);
-      await page.keyboard.press('Escape');
-      await press('English');
-    }
-  },
-);
+test.each(['en', 'ko'])('the pages have no barriers in the language %s', { timeout: 120_000 }, async (locale) => {
+  const { page, press } = await open('databases');
+  if (locale === 'ko') await press('한국어');
+  // The languages and the screens share the pages, unless all pictures are wanted.
+  const own = pictures.filter((_, at) => process.env.TERCET_SCREENS === 'all' || (at % 2 === 0) === (locale === 'en'));
+  for (const [at, [name, place, sign]] of own.entries()) {
+    await page.goto(addressOf(place));
+    await page.locator(sign).first().waitFor();
+    await inspect(page, `console/${name}-${locale}`, [at % 2 === 0 ? 'desktop' : 'phone']);
+  }
+  if (locale === 'en') {
+    await page.goto(addressOf('document?db=notes&id=dinner'));
+    await page.locator('.graph a').first().click();
+    await page.locator('ins').first().waitFor();
+    await inspect(page, 'console/comparison-en', ['phone']);
+  } else {
+    await page.goto(addressOf('trace?db=carts'));
+    await press('쓰고 추적하기');
+    await page.locator('.trace-steps').waitFor();
+    await inspect(page, 'console/trace-ko', ['phone']);
+    await page.goto(addressOf('databases'));
+    await page.getByRole('button', { name: '새 데이터베이스' }).click();
+    await inspect(page, 'console/new-database-ko', ['phone']);
+    await page.keyboard.press('Escape');
+    await press('English');
+  }
+});
 
 test('the sentence stays in view, names the tab, leads to the cause, and does not outlast the session', async () => {
   const { page, follow, see } = await open('documents?db=orders');
@@ -301,9 +290,7 @@ test('a text is saved at another node when the serving one stops, and further pa
   await page.goto(`${site.urls[1]}/_console/#/document?db=orders&id=order-100`);
   await type('JSON', '{"total": 7}');
   await Promise.all([
-    page.waitForResponse(
-      (answer) => !answer.url().startsWith(site.urls[1]!) && answer.url().includes('/_cluster/'),
-    ),
+    page.waitForResponse((answer) => !answer.url().startsWith(site.urls[1]!) && answer.url().includes('/_cluster/')),
     site.nodes[1]!.close(),
   ]);
   await press('Save');

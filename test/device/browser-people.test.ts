@@ -41,9 +41,7 @@ async function site(program: string, isServed = (_: string) => true): Promise<st
     jsx: 'automatic',
   };
   bundle({ ...forPages, stdin, alias, absWorkingDir: root, outdir, splitting: true });
-  const files = new Map(
-    readdirSync(outdir).map((name) => [`/${name}`, readFileSync(join(outdir, name), 'utf8')]),
-  );
+  const files = new Map(readdirSync(outdir).map((name) => [`/${name}`, readFileSync(join(outdir, name), 'utf8')]));
   rmSync(outdir, { recursive: true });
   files.set('/', '<meta charset="utf-8"><body><script type="module" src="/stdin.js"></script>');
   files.set(
@@ -194,9 +192,7 @@ it('creates a database and sends its edits although no chunk can be loaded', asy
   const url = await site(withToken, (path) => /^\/($|stdin|chunk)/.test(path));
   const page = await (await profile()).open(url);
   await signIn(page, newcomer());
-  const name = await page.evaluate(
-    "(window.notes = tercet.database(tercet.newDatabase('multi-leader'))).name",
-  );
+  const name = await page.evaluate("(window.notes = tercet.database(tercet.newDatabase('multi-leader'))).name");
   await page.evaluate("notes.put({ _id: 'a' }).then(() => notes.synced())");
   expect(await page.evaluate('ids(notes)')).toEqual(['a']);
   expect(await world.root.database(name as string).get('a')).toBeDefined();

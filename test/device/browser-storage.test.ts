@@ -36,9 +36,7 @@ describe.each(engines)('%s with a quota of 2.2 MB', (engine) => {
     const { remote, syncedTab } = await world.app(browser);
     page = await syncedTab();
     const attach = (content: string) =>
-      page.evaluate(
-        `outcome(notes.put({ _id: 'b', _attachments: { file: { data: new Blob([${content}]) } } }))`,
-      );
+      page.evaluate(`outcome(notes.put({ _id: 'b', _attachments: { file: { data: new Blob([${content}]) } } }))`);
     // WebKit counts a Blob only after it has stored it.
     if (engine !== 'webkit') expect(await attach('noise(3_000_000)')).toBe('StorageFullError');
     expect(await attach('noise(300_000)')).toBe('stored');

@@ -42,8 +42,7 @@ export const sentence = 'Buy tea, 우유 and bread';
 export const shown = (tab: Tab, expression: string) => expect.poll(() => tab.evaluate(expression));
 export const signIn = (tab: Tab) => tab.evaluate(`device.signIn('ann', '${password}')`);
 export const noise = (count: number) => upTo(count).map(() => ({ text: randomBytes(500).toString('hex') }));
-export const focus = (tab: Tab) =>
-  tab.evaluate("draft.ready.then(() => document.querySelector('textarea').focus())");
+export const focus = (tab: Tab) => tab.evaluate("draft.ready.then(() => document.querySelector('textarea').focus())");
 /** Playwright's view of a tab, which only Chromium has. */
 export const pageOf = (tab: Tab): Page | undefined => (tab as Partial<ChromiumTab>).page;
 
@@ -63,8 +62,7 @@ export class BrowserWorld extends DeviceWorld {
     beforeAll(async () => {
       const line = new FaultyLine().to(this.cluster.nodes[0]!.fetch);
       this.node = await this.#serve(async (url, init) => {
-        if (this.#isCut && init?.method !== 'DELETE' && init?.method !== 'OPTIONS')
-          throw new TypeError('no network');
+        if (this.#isCut && init?.method !== 'DELETE' && init?.method !== 'OPTIONS') throw new TypeError('no network');
         if (init?.method === 'POST') this.requests.push(`${new URL(String(url)).pathname} ${init.body}`);
         if (init?.method === 'POST' && String(url).includes('/_news')) {
           this.waiting += 1;
@@ -105,9 +103,7 @@ export class BrowserWorld extends DeviceWorld {
       return opened;
     }
     const stored = () =>
-      expect.poll(() =>
-        remote.get('a', { conflicts: true }).then((found) => found?._conflicts ?? found?.text),
-      );
+      expect.poll(() => remote.get('a', { conflicts: true }).then((found) => found?._conflicts ?? found?.text));
     return { name, origin, remote, stored, syncedTab, tab, url };
   }
 

@@ -84,9 +84,9 @@ describe.each(engines)('%s', (engine) => {
     await signIn(later);
     await stored().toBe(sentence);
     await shown(later, 'count()').toBe(2_001);
-    expect(
-      world.requests.filter((request) => /_sync.*"ann"/.test(request) && !request.includes('position')),
-    ).toEqual([]);
+    expect(world.requests.filter((request) => /_sync.*"ann"/.test(request) && !request.includes('position'))).toEqual(
+      [],
+    );
   });
 
   it('names both people when the session ended offline and another one changed the text', async () => {
@@ -105,9 +105,7 @@ describe.each(engines)('%s', (engine) => {
     await shown(page, 'notes.sync').toMatchObject({ state: 'signed-out', unsent: 1 });
     await signIn(page);
     const sides = async () =>
-      (await collect(ben.conflicts()))[0]?.sides
-        .map(({ document, user }) => `${user}: ${document.text}`)
-        .sort();
+      (await collect(ben.conflicts()))[0]?.sides.map(({ document, user }) => `${user}: ${document.text}`).sort();
     await expect.poll(sides).toEqual([`ann: ${sentence}`, 'ben: Nothing']);
     expect(await page.evaluate(field)).toBe(sentence);
   });
@@ -149,9 +147,7 @@ describe.each(engines)('%s', (engine) => {
       await shown(page, 'notes.sync.state').toBe('full');
       expect(await page.evaluate('count()')).toBeGreaterThan(0);
       await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 1 });
-      await shown(page, "notes.add({ text: 'x'.repeat(50000) }).catch(({ name }) => name)").toBe(
-        'StorageFullError',
-      );
+      await shown(page, "notes.add({ text: 'x'.repeat(50000) }).catch(({ name }) => name)").toBe('StorageFullError');
       await page.type(sentence);
       await shown(page, 'draft.error?.name').toBe('StorageFullError');
       await page.reload();
@@ -196,9 +192,7 @@ describe.each(engines)('%s', (engine) => {
         return failures;
       })())`);
       await session.send('Storage.clearDataForOrigin', { origin, storageTypes: 'indexeddb' });
-      expect(String(await page.evaluate('(window.stops = true) && writing'))).not.toContain(
-        'does not answer',
-      );
+      expect(String(await page.evaluate('(window.stops = true) && writing'))).not.toContain('does not answer');
       expect(await page.evaluate('outcome(notes.add({}))')).toBe('stored');
     });
 
@@ -271,17 +265,14 @@ describe.each(engines)('%s', (engine) => {
       await stored().toBe(sentence);
       await remote.attach(await remote.put({ _id: 'b' }), 'photo', new Blob(['pixels']));
       await shown(first, "notes.attachment('b', 'photo').then((file) => file?.text())").toBe('pixels');
-      for (const each of tabs)
-        await shown(each, `count().then((count) => [count, ${field}])`).toEqual([2, sentence]);
+      for (const each of tabs) await shown(each, `count().then((count) => [count, ${field}])`).toEqual([2, sentence]);
       // A draft whose saves are slow leaves them in the notes. One tab takes them up, or twenty would make the storage slower still.
       const note = JSON.stringify([{ id: 'c', seen: '{}', wanted: '{"n":1}', step: ['slow', 1] }]);
       const countWrites = `void (window.writes = 0, (IDBObjectStore.prototype.put = new Proxy(IDBObjectStore.prototype.put, {
       apply: (put, store, given) => ((writes += Number(given[0].text.includes('"slow"'))), put.apply(store, given)),
     })))`;
       for (const each of tabs) await each.evaluate(countWrites);
-      await last.evaluate(
-        `localStorage.setItem('${name}/saves ["ann","${name}"]slow', ${JSON.stringify(note)})`,
-      );
+      await last.evaluate(`localStorage.setItem('${name}/saves ["ann","${name}"]slow', ${JSON.stringify(note)})`);
       await expect.poll(() => remote.get('c')).toMatchObject({ n: 1 });
       const writers = (await Promise.all(tabs.map((each) => each.evaluate('writes')))).filter(Boolean);
       expect(writers.length).toBeLessThan(tabCount / 2);

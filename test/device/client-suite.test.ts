@@ -25,11 +25,7 @@ class DeviceScene extends Scene {
   }
 
   /** The faults meet the sync, if the work causes one. */
-  override async despite<Result>(
-    name: string,
-    faults: readonly Fault[],
-    work: () => Promise<Result>,
-  ): Promise<Result> {
+  override async despite<Result>(name: string, faults: readonly Fault[], work: () => Promise<Result>): Promise<Result> {
     await this.order({ path: `/${name}`, faults });
     const result = await work();
     await this.expectEqual(name);

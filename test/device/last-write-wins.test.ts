@@ -74,9 +74,7 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
       const { ann, remote } = await world.pair({}, settings);
       const kinds = ['edits', 'deletes'] as const;
       const cases = ['device', 'node'].flatMap((later) =>
-        kinds.flatMap((device) =>
-          kinds.map((node) => ({ later, device, node, id: `${later} ${device} ${node}` })),
-        ),
+        kinds.flatMap((device) => kinds.map((node) => ({ later, device, node, id: `${later} ${device} ${node}` }))),
       );
       for (const { id } of cases) await ann.notes.put({ _id: id });
       await ann.notes.sent();
@@ -112,8 +110,7 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
       await ann.notes.sent();
       await remote.put({ _id: 'b' });
       await expect.poll(() => ann.notes.get('b')).toBeDefined();
-      for (const notes of [remote, ann.notes])
-        await expect.poll(() => shownBy(notes)).toEqual(only({ title: 'milk' }));
+      for (const notes of [remote, ann.notes]) await expect.poll(() => shownBy(notes)).toEqual(only({ title: 'milk' }));
     });
   },
 );
@@ -129,8 +126,6 @@ it('shows and changes the rule of a single-leader database at any node, and refu
       const headers = { authorization: `Basic ${btoa(`${admin.name}:${admin.password}`)}` };
       const ask = (init: RequestInit) => fetch(`${url}/${name}/_replication`, { ...init, headers });
       expect((await ask({ method: 'PUT', body: JSON.stringify({ resolver }) })).status).toBe(status);
-      await expect
-        .poll(async () => ((await (await ask({})).json()) as { resolver?: string }).resolver)
-        .toBe(shown);
+      await expect.poll(async () => ((await (await ask({})).json()) as { resolver?: string }).resolver).toBe(shown);
     }
 });

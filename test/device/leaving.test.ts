@@ -2,12 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import {
-  type DeviceDatabase,
-  type DeviceStorage,
-  memoryStorage,
-  openDevice,
-} from '../../src/device/device.ts';
+import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { idsIn } from './lone-node.ts';
 
 type Notes = DeviceDatabase<{ n?: number }>;
@@ -16,11 +11,7 @@ type Place = 'schema' | 'callback' | 'file' | 'page';
 const _attachments = { photo: { content_type: 'image/png', data: btoa('pixels') } };
 
 /** Each writes the document `late`, and is held up at one place. */
-const writes: readonly (readonly [
-  string,
-  Place,
-  (notes: Notes, pass: () => Promise<void>) => Promise<unknown>,
-])[] = [
+const writes: readonly (readonly [string, Place, (notes: Notes, pass: () => Promise<void>) => Promise<unknown>])[] = [
   ['put', 'schema', (notes) => notes.put({ _id: 'late' })],
   ['put', 'file', (notes) => notes.put({ _id: 'late', _attachments })],
   ['put', 'page', (notes) => notes.put({ _id: 'late' })],

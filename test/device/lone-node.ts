@@ -2,12 +2,7 @@
 
 import { onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import {
-  type DatabaseOptions,
-  type DeviceOptions,
-  memoryStorage,
-  openDevice,
-} from '../../src/device/device.ts';
+import { type DatabaseOptions, type DeviceOptions, memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { collect } from '../client/scene.ts';
 import { type Note, ofDatabase } from './world.ts';

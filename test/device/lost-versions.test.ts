@@ -11,9 +11,7 @@ import { idsIn, LoneNode } from './lone-node.ts';
 import { type Note, patch } from './world.ts';
 
 const lostIn = ({ sync }: DeviceDatabase<Note>) =>
-  sync.refused
-    .map(({ document, error, id }) => `${error} ${id}${document._deleted ? ' deleted' : ''}`)
-    .sort();
+  sync.refused.map(({ document, error, id }) => `${error} ${id}${document._deleted ? ' deleted' : ''}`).sort();
 
 describe.each([
   ['single-leader', {}],
@@ -65,42 +63,39 @@ describe.each([
     },
   };
 
-  it.each(Object.entries(backUps))(
-    'loses nothing when %s, and the feed has grown again',
-    async (_, backUp) => {
-      const name = `d${crypto.randomUUID()}`;
-      const remote = await database(name, ['c', 'd', 'purged', 'unpicked']);
-      const restore = await backUp(name);
-      const selector = { n: { $lt: 9 } };
-      const first = world.phone(name, { selector });
-      await first.notes.bulk(['a', 'mine'].map((_id) => ({ _id, n: 0 })));
-      await first.notes.synced();
-      for (const id of ['a', 'c']) await remote.update(id, patch({ n: 1 }));
-      await remote.remove((await remote.get('d'))!);
-      await remote.put({ _id: 'b', n: 1 });
-      await expect.poll(() => idsIn(first.notes)).toContain('b');
-      const before = await collect(first.notes.all());
-      await first.device.close();
+  it.each(Object.entries(backUps))('loses nothing when %s, and the feed has grown again', async (_, backUp) => {
+    const name = `d${crypto.randomUUID()}`;
+    const remote = await database(name, ['c', 'd', 'purged', 'unpicked']);
+    const restore = await backUp(name);
+    const selector = { n: { $lt: 9 } };
+    const first = world.phone(name, { selector });
+    await first.notes.bulk(['a', 'mine'].map((_id) => ({ _id, n: 0 })));
+    await first.notes.synced();
+    for (const id of ['a', 'c']) await remote.update(id, patch({ n: 1 }));
+    await remote.remove((await remote.get('d'))!);
+    await remote.put({ _id: 'b', n: 1 });
+    await expect.poll(() => idsIn(first.notes)).toContain('b');
+    const before = await collect(first.notes.all());
+    await first.device.close();
 
-      await restore();
-      const later = upTo(20).map((n) => ({ _id: `later${n}`, n: 0 }));
-      await remote.bulk(later);
-      await remote.update('unpicked', patch({ n: 9 }));
-      await world.post(`/${name}/_purge`, { purged: [(await remote.get('purged'))!._rev] });
-      const { notes } = world.phone(name, { selector, storage: first.storage });
-      const picked = async () => (await collect(remote.all())).filter(({ n }) => n! < 9);
-      await notes.synced();
-      expect(await collect(notes.all())).toEqual(await picked());
-      expect(await idsIn(notes)).toEqual(['c', 'd', ...later.map(({ _id }) => _id).sort(), 'mine']);
-      expect(lostIn(notes)).toEqual(['lost a', 'lost b', 'lost c', 'lost d deleted']);
+    await restore();
+    const later = upTo(20).map((n) => ({ _id: `later${n}`, n: 0 }));
+    await remote.bulk(later);
+    await remote.update('unpicked', patch({ n: 9 }));
+    await world.post(`/${name}/_purge`, { purged: [(await remote.get('purged'))!._rev] });
+    const { notes } = world.phone(name, { selector, storage: first.storage });
+    const picked = async () => (await collect(remote.all())).filter(({ n }) => n! < 9);
+    await notes.synced();
+    expect(await collect(notes.all())).toEqual(await picked());
+    expect(await idsIn(notes)).toEqual(['c', 'd', ...later.map(({ _id }) => _id).sort(), 'mine']);
+    expect(lostIn(notes)).toEqual(['lost a', 'lost b', 'lost c', 'lost d deleted']);
 
-      for (const lost of notes.sync.refused) await notes.retry(lost);
-      await notes.synced();
-      const isBack = ({ _id }: { _id: string }) => !/later|purged|unpicked/.test(_id);
-      expect((await picked()).filter(isBack)).toEqual(before.filter(isBack));
-      expect([lostIn(notes), await collect(remote.conflicts())]).toEqual([[], []]);
-    },
-  );
+    for (const lost of notes.sync.refused) await notes.retry(lost);
+    await notes.synced();
+    const isBack = ({ _id }: { _id: string }) => !/later|purged|unpicked/.test(_id);
+    expect((await picked()).filter(isBack)).toEqual(before.filter(isBack));
+    expect([lostIn(notes), await collect(remote.conflicts())]).toEqual([[], []]);
+  });
 
   it('notices a directory that was put back without any other sign', async () => {
     const remote = await database('quiet', ['old']);
@@ -108,8 +103,7 @@ describe.each([
     const [reader, writer] = [world.phone('quiet'), world.phone('quiet')];
     await writer.notes.synced();
     // The tab closes before it has pulled its own edit, so its position is older than the loss.
-    writer.line.fetch = (url, init) =>
-      url.endsWith('_sync') ? new Promise(() => {}) : world.fetch(url, init);
+    writer.line.fetch = (url, init) => (url.endsWith('_sync') ? new Promise(() => {}) : world.fetch(url, init));
     await writer.notes.put({ _id: 'unechoed' });
     await writer.notes.sent();
     await expect.poll(() => idsIn(reader.notes)).toContain('unechoed');
@@ -121,9 +115,7 @@ describe.each([
     await notes.synced();
     expect([await idsIn(notes), lostIn(notes)]).toEqual([['old', 'x', 'y'], ['lost unechoed']]);
     await world.phone('quiet', { storage: writer.storage }).notes.synced();
-    await expect
-      .poll(async () => [await idsIn(notes), lostIn(notes)])
-      .toEqual([['old', 'unechoed', 'x', 'y'], []]);
+    await expect.poll(async () => [await idsIn(notes), lostIn(notes)]).toEqual([['old', 'unechoed', 'x', 'y'], []]);
   });
 
   it('drops a purged side, and compares nothing after a plain restart', async () => {

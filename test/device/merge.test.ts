@@ -13,8 +13,7 @@ type Members = Record<string, unknown>;
 type Reader = Pick<Database<Members>, 'get' | 'update'>;
 
 const world = new DeviceWorld();
-const set = (notes: unknown, members: Members) =>
-  (notes as Reader).update('a', (now) => ({ ...now, ...members }));
+const set = (notes: unknown, members: Members) => (notes as Reader).update('a', (now) => ({ ...now, ...members }));
 
 async function shownBy(notes: unknown): Promise<Members | undefined> {
   const found = await (notes as Reader).get('a', { conflicts: true });
@@ -37,9 +36,7 @@ describe.each(ways)('in a $strategy database that is merged by $by', ({ by, stra
     const { name, remote } = await world.database(isOwn ? { strategy } : { strategy, resolver: 'merge' });
     if (by.includes('function')) await world.scene.post(`/${name}`, validation);
     await remote.put({ _id: 'a', a: 0, b: 0, c: 0 } as { _id: string });
-    const phones = ['ann', 'ben', 'ann'].map((user) =>
-      world.phone(user, name, isOwn ? { resolver: 'merge' } : {}),
-    );
+    const phones = ['ann', 'ben', 'ann'].map((user) => world.phone(user, name, isOwn ? { resolver: 'merge' } : {}));
     for (const { notes } of phones) await expect.poll(() => notes.get('a')).toBeDefined();
     return { remote, phones, everybody: [remote, ...phones.map(({ notes }) => notes)] };
   }

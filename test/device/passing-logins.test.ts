@@ -42,10 +42,7 @@ it.each([
     await notes.put({ _id: `own ${round}` });
     await remote.put({ _id: `far ${round}` });
     await expect.poll(() => notes.sync.state).toBe('signed-out');
-    expect([await remote.get(`own ${round}`), await notes.get(`far ${round}`)]).toEqual([
-      undefined,
-      undefined,
-    ]);
+    expect([await remote.get(`own ${round}`), await notes.get(`far ${round}`)]).toEqual([undefined, undefined]);
     given = tokenFor('ann');
     await expect.poll(() => notes.sync.state).toBe('synced');
   }
@@ -101,10 +98,7 @@ it.each(['before', 'after'])("a proxy's cookie %s the node's leaves the login al
   line.fetch = async (url, init) => {
     sent = new Headers(init.headers).get('cookie')!.split('; ');
     const answer = await lone.fetch(url, init);
-    const route = ['set-cookie', 'route=n1; Expires=Fri, 01 Jan 2100 00:00:00 GMT; Path=/'] as [
-      string,
-      string,
-    ];
+    const route = ['set-cookie', 'route=n1; Expires=Fri, 01 Jan 2100 00:00:00 GMT; Path=/'] as [string, string];
     const headers = place === 'before' ? [route, ...answer.headers] : [...answer.headers, route];
     return new Response(answer.body, { status: answer.status, headers });
   };

@@ -4,12 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
 import { strategyNames } from '../../src/config/strategies.ts';
-import {
-  type DeviceOptions,
-  memoryStorage,
-  openDevice,
-  type SharedDatabase,
-} from '../../src/device/device.ts';
+import { type DeviceOptions, memoryStorage, openDevice, type SharedDatabase } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { admin } from '../client/scene.ts';
@@ -138,9 +133,7 @@ export class PeopleWorld {
         const latest = () =>
           lists.length === 0
             ? undefined
-            : Object.fromEntries(
-                lists.at(-1)!.map((each) => [each.name, each.isPending ? 'pending' : each.right]),
-              );
+            : Object.fromEntries(lists.at(-1)!.map((each) => [each.name, each.isPending ? 'pending' : each.right]));
         return { lists, latest, shows: (rights: object) => expect.poll(latest).toEqual(rights) };
       },
     };

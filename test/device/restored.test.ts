@@ -91,8 +91,7 @@ describe('shared databases that a person got after the copy was made', () => {
       });
       const fileAndNode = () => [copy, '--url', node.url.replace('//', `//${admin.name}:${admin.password}@`)];
       const rights = async () => {
-        for await (const list of tab.shared())
-          return Object.fromEntries(list.map(({ name, right }) => [name, right]));
+        for await (const list of tab.shared()) return Object.fromEntries(list.map(({ name, right }) => [name, right]));
         return undefined;
       };
       const refusedIn = (name: string) =>
@@ -159,8 +158,7 @@ describe('shared databases that a person got after the copy was made', () => {
       node = await start(kind === 'backup' ? join(directory, 'new') : copy);
       tab = openDevice('http://localhost', { ...as('ben'), storage });
       await expect.poll(rights).toEqual({});
-      for (const name of [joined, made])
-        expect([await idsIn(tab.database(name)), refusedIn(name)]).toEqual([[], []]);
+      for (const name of [joined, made]) expect([await idsIn(tab.database(name)), refusedIn(name)]).toEqual([[], []]);
     },
   );
 });

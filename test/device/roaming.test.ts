@@ -92,10 +92,7 @@ describe.each([
     expect([[...said], await idsIn(notes)]).toEqual([['syncing 0'], ['new']]);
     release();
     await notes.synced();
-    expect([(await ask(nodes[2], 'GET /notes/new')).status, [...said]]).toEqual([
-      200,
-      ['syncing 0', 'synced 0'],
-    ]);
+    expect([(await ask(nodes[2], 'GET /notes/new')).status, [...said]]).toEqual([200, ['syncing 0', 'synced 0']]);
   });
 
   it('a device waits a while for a node that is gone, and then sets aside what only that one had', async (context) => {
@@ -120,9 +117,7 @@ describe.each([
         if (strategy !== 'multi-leader') await ask(node, 'POST /notes/_anti_entropy', {});
       }
       // The first node knows how far the others were with that document.
-      await until(
-        async () => (await ask(nodes[0], 'GET /notes')).json.update_seq.match(/~1-/g)?.length === 2,
-      );
+      await until(async () => (await ask(nodes[0], 'GET /notes')).json.update_seq.match(/~1-/g)?.length === 2);
       await ask(nodes[0], 'PUT /notes/first', {});
       await sees('first');
       await notes.synced();

@@ -126,13 +126,8 @@ describe.each(casesOfRun<keyof typeof layouts>(['in two regions'], ['without reg
       for (const phone of [ann, ben]) phone.goOnline();
       for (const notes of [hers, his]) await expect.poll(() => collect(notes.conflicts())).toHaveLength(1);
       await Promise.all([hers.sent(), his.sent()]);
-      const outcomes = await Promise.allSettled([
-        hers.setRight(ben.name, 'none'),
-        his.setRight(ann.name, 'none'),
-      ]);
-      expect(outcomes.filter(({ status }) => status === 'rejected')).toMatchObject([
-        { reason: { status: 403 } },
-      ]);
+      const outcomes = await Promise.allSettled([hers.setRight(ben.name, 'none'), his.setRight(ann.name, 'none')]);
+      expect(outcomes.filter(({ status }) => status === 'rejected')).toMatchObject([{ reason: { status: 403 } }]);
       const [kept, lost] = outcomes[0].status === 'fulfilled' ? [hers, his] : [his, hers];
       await expect.poll(() => idsIn(lost)).toEqual([]);
       await kept.settle((await collect(kept.conflicts()))[0]!, { merged: { title: 'Both' } });
@@ -155,8 +150,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['in two regions'], ['without reg
       const atNode = (url: string) => connect(url, { credentials: admin }).database(notes.name);
       for (const url of world.urls) await expect.poll(() => idsIn(atNode(url))).toEqual(['more']);
       const gone = notes.sync.node!;
-      line.send = (url, init) =>
-        url.startsWith(gone) ? Promise.reject(new TypeError('no node')) : fetch(url, init);
+      line.send = (url, init) => (url.startsWith(gone) ? Promise.reject(new TypeError('no node')) : fetch(url, init));
       await notes.put({ _id: 'small' });
       await expect.poll(() => notes.sync).toMatchObject({ unsent: 0, delayed: [] });
     });
@@ -233,9 +227,7 @@ describe('on one node', () => {
       });
     await expect(notes.setRight('..', 'none')).rejects.toMatchObject({ status: 400 });
     await expect(notes.withdraw('../_security')).rejects.toMatchObject({ status: 400 });
-    expect(line.requests.filter((each) => /_join|_people|_invitations|_security|_users/.test(each))).toEqual(
-      [],
-    );
+    expect(line.requests.filter((each) => /_join|_people|_invitations|_security|_users/.test(each))).toEqual([]);
     const list = device.database(device.newDatabase(template));
     await expect(list.invite({ rigth: 'read' } as object)).rejects.toThrow('rigth');
   });
@@ -247,8 +239,7 @@ describe('on one node', () => {
     await phone.device.database(made).put({ _id: 'a' });
     await phone.device.close();
     // A killed browser loses its latest notes.
-    for (const key of [...phone.storage.notes.keys()])
-      if (key !== 'user') phone.storage.notes.set(key, undefined);
+    for (const key of [...phone.storage.notes.keys()]) if (key !== 'user') phone.storage.notes.set(key, undefined);
     const again = world.device(phone.subject, { storage: phone.storage });
     again.goOffline();
     const lists = again.follow();
@@ -289,10 +280,7 @@ describe('on one node', () => {
     const { device, follow } = world.device(first.subject, { storage: first.storage });
     const notes = device.database(device.newDatabase(template, 'main'));
     await follow().shows({});
-    expect([await idsIn(notes), await world.root.databaseNames()]).toEqual([
-      [],
-      expect.not.arrayContaining([name]),
-    ]);
+    expect([await idsIn(notes), await world.root.databaseNames()]).toEqual([[], expect.not.arrayContaining([name])]);
   });
 
   it.each([
@@ -598,10 +586,7 @@ describe('on one node', () => {
       await draft.ready;
       draft.change({ title: 'Shop' });
       await mine.move('m', ours);
-      expect([await idsIn(mine), await remote.get('m')]).toMatchObject([
-        [],
-        { title: 'Shop', text: 'Buy milk.' },
-      ]);
+      expect([await idsIn(mine), await remote.get('m')]).toMatchObject([[], { title: 'Shop', text: 'Buy milk.' }]);
       expect(stateOf(await remote.get('m'))).not.toContain('dislike');
       expect(await (await remote.attachment('m', 'photo'))?.text()).toBe('white');
     });
@@ -713,9 +698,7 @@ describe('a region that is cut off from the leader', () => {
     await expect.poll(() => idsIn(his)).toEqual(['a']);
     const post = async (path: string, body: object) => {
       const headers = { authorization: `Bearer ${tokenFor(subject)}`, 'content-type': 'application/json' };
-      return (
-        await fetch(world.urls[2] + path, { method: 'POST', headers, body: JSON.stringify(body) })
-      ).text();
+      return (await fetch(world.urls[2] + path, { method: 'POST', headers, body: JSON.stringify(body) })).text();
     };
     const idle = (await world.hosted('single-leader', subject)).name;
     const { position } = JSON.parse((await post(`/${idle}/_sync`, {})).trimEnd().split('\n').at(-1)!);

@@ -41,13 +41,10 @@ it.for(Object.keys(bundlers))(
     for (const file of first) {
       const code = readFileSync(join(site, file), 'utf8');
       bytes += gzipSync(code).length;
-      for (const [, path] of code.matchAll(/\b(?:from|import) ?["']([^"']+\.js)["']/g))
-        first.add(basename(path!));
+      for (const [, path] of code.matchAll(/\b(?:from|import) ?["']([^"']+\.js)["']/g)) first.add(basename(path!));
     }
     await annotate(`${bytes} bytes in ${first.size} files`);
-    expect(readdirSync(site).length, 'merges, Yjs and `$regex` come on demand').toBeGreaterThan(
-      first.size + 2,
-    );
+    expect(readdirSync(site).length, 'merges, Yjs and `$regex` come on demand').toBeGreaterThan(first.size + 2);
     expect(bytes).toBeLessThanOrEqual(32 * 1_024);
   },
 );

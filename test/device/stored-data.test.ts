@@ -41,10 +41,7 @@ const program = `
 const releases = ['40e4e54', '5bbb012'];
 
 it.each(releases)('opens what the device of %s stored, and sends its edits', async (release) => {
-  const stored = readFileSync(
-    new URL(`../fixtures/stored-on-device-by-${release}.json`, import.meta.url),
-    'utf8',
-  );
+  const stored = readFileSync(new URL(`../fixtures/stored-on-device-by-${release}.json`, import.meta.url), 'utf8');
   const { shown } = JSON.parse(stored) as { shown: { all: string[][]; file: string } };
   const node = await openNode({ memory: true, listen: '127.0.0.1:0', corsOrigins: ['loopback'] });
   onTestFinished(() => node.close());

@@ -13,44 +13,38 @@ const onlyAnn = {
     'function (next, former, user) { if (user.name === "ben") throw { forbidden: "Ben only reads." }; }',
 };
 
-describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)(
-  'a device of a %s database',
-  (strategy) => {
-    it('shows a conflict with its base and its people, and settles it offline', async () => {
-      const { ann, ben, remote } = await world.pair({ title: 'tea' }, { strategy });
-      await ben.offline(async () => {
-        await ben.notes.update('a', patch({ title: 'coffee' }));
-        await ann.notes.update('a', patch({ title: 'milk' }));
-        await ann.notes.sent();
-      });
-      for (const notes of [ann.notes, ben.notes, remote]) {
-        await expect.poll(() => collect(notes.conflicts())).toMatchObject([{ ancestor: { title: 'tea' } }]);
-        const { differences, sides } = (await collect(notes.conflicts()))[0]!;
-        expect(sides.map(({ document, user }) => `${user} ${document.title}`).sort()).toEqual([
-          'ann milk',
-          'ben coffee',
-        ]);
-        expect(differences).toMatchObject([{ field: 'title', ancestor: { value: 'tea' } }]);
-      }
-      await ben.offline(async () => {
-        await ben.notes.settle((await collect(ben.notes.conflicts()))[0]!, { merged: { title: 'latte' } });
-        await ben.notes.update('a', patch({ n: 1 }));
-      });
-      for (const notes of [ann.notes, remote])
-        await expect.poll(() => notes.get('a', { conflicts: true })).toEqual(await ben.notes.get('a'));
+describe.each(['single-leader', 'multi-leader', 'leaderless'] as const)('a device of a %s database', (strategy) => {
+  it('shows a conflict with its base and its people, and settles it offline', async () => {
+    const { ann, ben, remote } = await world.pair({ title: 'tea' }, { strategy });
+    await ben.offline(async () => {
+      await ben.notes.update('a', patch({ title: 'coffee' }));
+      await ann.notes.update('a', patch({ title: 'milk' }));
+      await ann.notes.sent();
     });
+    for (const notes of [ann.notes, ben.notes, remote]) {
+      await expect.poll(() => collect(notes.conflicts())).toMatchObject([{ ancestor: { title: 'tea' } }]);
+      const { differences, sides } = (await collect(notes.conflicts()))[0]!;
+      expect(sides.map(({ document, user }) => `${user} ${document.title}`).sort()).toEqual(['ann milk', 'ben coffee']);
+      expect(differences).toMatchObject([{ field: 'title', ancestor: { value: 'tea' } }]);
+    }
+    await ben.offline(async () => {
+      await ben.notes.settle((await collect(ben.notes.conflicts()))[0]!, { merged: { title: 'latte' } });
+      await ben.notes.update('a', patch({ n: 1 }));
+    });
+    for (const notes of [ann.notes, remote])
+      await expect.poll(() => notes.get('a', { conflicts: true })).toEqual(await ben.notes.get('a'));
+  });
 
-    it('goes on at the next node, with attachments and deletions', async () => {
-      const { ann, ben } = await world.pair({ n: 0 }, { strategy });
-      ann.line.cutFrom = [world.cluster.urls[0]!];
-      await ann.notes.attach(await ann.notes.put({ _id: 'b' }), '차.txt', new Blob(['green']));
-      await ben.notes.remove((await ben.notes.get('a'))!);
-      for (const { notes } of [ann, ben]) await expect.poll(() => idsIn(notes)).toEqual(['b']);
-      await expect.poll(async () => (await ben.notes.attachment('b', '차.txt'))?.text()).toBe('green');
-      expect(ann.notes.sync.node).toBe(world.cluster.urls[1]);
-    });
-  },
-);
+  it('goes on at the next node, with attachments and deletions', async () => {
+    const { ann, ben } = await world.pair({ n: 0 }, { strategy });
+    ann.line.cutFrom = [world.cluster.urls[0]!];
+    await ann.notes.attach(await ann.notes.put({ _id: 'b' }), '차.txt', new Blob(['green']));
+    await ben.notes.remove((await ben.notes.get('a'))!);
+    for (const { notes } of [ann, ben]) await expect.poll(() => idsIn(notes)).toEqual(['b']);
+    await expect.poll(async () => (await ben.notes.attachment('b', '차.txt'))?.text()).toBe('green');
+    expect(ann.notes.sync.node).toBe(world.cluster.urls[1]);
+  });
+});
 
 describe('merges on a device', () => {
   it.each([
@@ -62,9 +56,7 @@ describe('merges on a device', () => {
     const first = await remote.put({ _id: 'a', text: 'tea' });
     const { notes } = world.phone('ann', name, {
       fetch: (url, init) =>
-        String(url).endsWith('_bulk_docs')
-          ? Promise.resolve(Response.json({}, { status: 401 }))
-          : fetch(url, init),
+        String(url).endsWith('_bulk_docs') ? Promise.resolve(Response.json({}, { status: 401 })) : fetch(url, init),
     });
     await notes.synced();
     const own = (await notes.update('a', patch(change)))!;
@@ -84,9 +76,7 @@ describe('merges on a device', () => {
       await ann.notes.sent();
       await world.scene.post(`/${name}/_compact`, {});
     });
-    await expect
-      .poll(async () => Object.keys((await remote.get('a'))!._attachments ?? {}))
-      .toEqual(['ann', 'ben']);
+    await expect.poll(async () => Object.keys((await remote.get('a'))!._attachments ?? {})).toEqual(['ann', 'ben']);
     await ben.notes.sent();
     expect(ben.notes.sync.refused).toEqual([]);
   });
@@ -134,9 +124,7 @@ describe('a draft', () => {
     async (settings) => {
       const { name, remote } = await world.database(settings);
       await remote.put({ _id: 'a', text: 'ann.\nben.' });
-      const drafts = ['ann', 'ben'].map((user) =>
-        world.phone(user, name, { resolver: 'text' }).notes.draft('a'),
-      );
+      const drafts = ['ann', 'ben'].map((user) => world.phone(user, name, { resolver: 'text' }).notes.draft('a'));
       await expect.poll(() => drafts.every(({ value }) => value)).toBe(true);
       const lines = ['ann', 'ben'];
       for (const n of upTo(40)) {
@@ -172,10 +160,7 @@ describe('the rights of a person', () => {
     const { ann, ben, name, remote } = await world.pair({ text: 'tea' }, {});
     await world.scene.post(`/${name}`, onlyAnn);
     const no = { allowed: false, reason: 'Ben only reads.' };
-    expect([await ann.notes.mayWrite({ _id: 'a' }), await ben.notes.mayWrite({})]).toEqual([
-      { allowed: true },
-      no,
-    ]);
+    expect([await ann.notes.mayWrite({ _id: 'a' }), await ben.notes.mayWrite({})]).toEqual([{ allowed: true }, no]);
     await ben.offline(async () => expect(await ben.notes.mayWrite({})).toEqual(no));
     const draft = ben.notes.draft('a');
     await draft.ready;
@@ -206,13 +191,10 @@ describe('the rights of a person', () => {
     await offline(() => notes.put({ _id: 'late' }).then(() => device.signOut()));
     expect([device.user, await idsIn(notes)]).toEqual([undefined, []]);
     for (const user of ['ann', null])
-      await storage.pages(
-        { space: JSON.stringify([user, name]), from: 0, limit: 99, access: 'read' },
-        (pages) => {
-          expect([pages.length, JSON.stringify(pages).includes('secret')]).toEqual([1, false]);
-          return undefined;
-        },
-      );
+      await storage.pages({ space: JSON.stringify([user, name]), from: 0, limit: 99, access: 'read' }, (pages) => {
+        expect([pages.length, JSON.stringify(pages).includes('secret')]).toEqual([1, false]);
+        return undefined;
+      });
     for (const [user, ids] of [
       ['ben', ['early']],
       ['ann', ['early', 'late']],
@@ -332,9 +314,7 @@ it('offers its last edits again after a broken line, because another node may an
   const { notes } = world.phone('ann', name, {
     async fetch(url, init) {
       if (behind === 'none') throw new TypeError('no network');
-      return behind === 'forgetful' && String(url).endsWith('_bulk_docs')
-        ? Response.json([])
-        : fetch(url, init);
+      return behind === 'forgetful' && String(url).endsWith('_bulk_docs') ? Response.json([]) : fetch(url, init);
     },
   });
   await notes.synced();

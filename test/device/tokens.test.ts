@@ -71,9 +71,7 @@ describe.each(Object.entries(layouts))('%s', (_, regions) => {
     answer = () => tokenFor(ann);
     await device.signIn();
     await notes.synced();
-    await expect
-      .poll(() => idsIn(remote))
-      .toEqual(['1 offline', '2 throws', '3 nothing', '4 ended', '5 of Ben']);
+    await expect.poll(() => idsIn(remote)).toEqual(['1 offline', '2 throws', '3 nothing', '4 ended', '5 of Ben']);
 
     // After a sign-out the provider may still give tokens.
     await device.signOut();

@@ -84,9 +84,7 @@ describe('other edits go on', () => {
     await expect.poll(() => idsIn(remote)).toContain('small');
     arrive();
     await notes.sent();
-    expect(film.equals(Buffer.from(await (await remote.attachment('film', 'film'))!.arrayBuffer()))).toBe(
-      true,
-    );
+    expect(film.equals(Buffer.from(await (await remote.attachment('film', 'film'))!.arrayBuffer()))).toBe(true);
   });
 
   it('on a full device, where each edit is sent once', async () => {
@@ -138,9 +136,7 @@ describe('other edits go on', () => {
     expect(await idsIn(notes)).toHaveLength(301);
     expect(order.indexOf('/_bulk_docs')).toBeLessThan(3);
     expect(order.length).toBeLessThan(20);
-    expect([...reasons].filter((each) => /offline|broke/.test(each))).toEqual([
-      "syncing The node's answer broke off.",
-    ]);
+    expect([...reasons].filter((each) => /offline|broke/.test(each))).toEqual(["syncing The node's answer broke off."]);
   });
 });
 
@@ -168,18 +164,13 @@ describe('an edit whose attachment was replaced and compacted', () => {
     async (when) => {
       const _attachments = { photo: { content_type: 'image/png', data: 'b2xk' } };
       const storage = memoryStorage();
-      const { notes: forgetful, remote } = await scene(
-        {},
-        { storage: { ...storage, setFile: async () => {} } },
-      );
+      const { notes: forgetful, remote } = await scene({}, { storage: { ...storage, setFile: async () => {} } });
       await forgetful.adopt([{ _id: 'a', _rev: '1-a', _attachments }], { unsent: false });
       await forgetful.update('a', patch({ text: 'milk' }));
       await forgetful.sent();
       expect(forgetful.sync.refused).toMatchObject([{ error: 'missing_stub', document: { text: 'milk' } }]);
       if (when !== 'at once')
-        await expect
-          .poll(() => forgetful.sync.refused.map(({ error }) => error))
-          .toEqual(['missing_stub', 'lost']);
+        await expect.poll(() => forgetful.sync.refused.map(({ error }) => error)).toEqual(['missing_stub', 'lost']);
       await forgetful.retry(forgetful.sync.refused[0]!);
       await forgetful.synced();
       expect(await remote.get('a')).toMatchObject({ text: 'milk' });
@@ -219,12 +210,7 @@ describe('a lost version whose attachment the device never fetched', () => {
 });
 
 it.each([
-  [
-    'a node without a leader',
-    () => refusing(503, 'no_leader'),
-    'syncing',
-    { status: 503, error: 'no_leader' },
-  ],
+  ['a node without a leader', () => refusing(503, 'no_leader'), 'syncing', { status: 503, error: 'no_leader' }],
   ['a denial', () => refusing(403, 'forbidden'), 'denied', { status: 403, reason: 'No.' }],
   ['a proxy without a node', () => new Response('', { status: 502 }), 'offline', { name: 'NoAnswerError' }],
 ])('the state and `sent` name %s', async (_, answer, state, error) => {
@@ -246,11 +232,7 @@ describe('an app', () => {
       await notes.remove((await notes.get('deleted'))!);
       notes.draft('typed').change({ n: 1 });
       const edits = await notes.unsentEdits();
-      expect(edits).toMatchObject([
-        { _id: 'changed', n: 1 },
-        { _id: 'deleted', _deleted: true },
-        { _id: 'typed' },
-      ]);
+      expect(edits).toMatchObject([{ _id: 'changed', n: 1 }, { _id: 'deleted', _deleted: true }, { _id: 'typed' }]);
       for (const { _id } of edits) await notes.discard(_id);
       expect([notes.sync.unsent, await collect(notes.all())]).toEqual([0, await collect(remote.all())]);
     });
@@ -261,8 +243,7 @@ describe('an app', () => {
   it('is synced again after it has discarded a delayed edit', async () => {
     const { line, notes } = await scene();
     const rows = [{ id: 'a', error: 'quota_exceeded', reason: 'No.' }];
-    line.fetch = async (url, init) =>
-      url.endsWith('_bulk_docs') ? Response.json(rows) : world.fetch(url, init);
+    line.fetch = async (url, init) => (url.endsWith('_bulk_docs') ? Response.json(rows) : world.fetch(url, init));
     await notes.put({ _id: 'a' });
     await expect.poll(() => notes.sync.delayed).toEqual(rows);
     await notes.discard('a');

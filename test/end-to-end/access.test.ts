@@ -24,11 +24,7 @@ interface Asking {
   readonly headers?: Record<string, string>;
 }
 
-async function ask(
-  method: string,
-  url: string,
-  { as, cookie, body, headers = {} }: Asking = {},
-): Promise<Answer> {
+async function ask(method: string, url: string, { as, cookie, body, headers = {} }: Asking = {}): Promise<Answer> {
   const answer = await fetch(url, {
     method,
     headers: {
@@ -97,12 +93,8 @@ describe('a node with an admin', () => {
     expect((await ask('PUT', `${node.url}/billing/_security`, { as: root, body: staff })).status).toBe(200);
     expect((await read('anna:first')).status).toBe(200);
     expect((await read()).status).toBe(401);
-    expect(
-      (await ask('PUT', `${node.url}/billing/_security`, { as: 'anna:first', body: staff })).status,
-    ).toBe(403);
-    expect((await ask('PUT', `${node.url}/billing/_design/d`, { as: 'anna:first', body: {} })).status).toBe(
-      403,
-    );
+    expect((await ask('PUT', `${node.url}/billing/_security`, { as: 'anna:first', body: staff })).status).toBe(403);
+    expect((await ask('PUT', `${node.url}/billing/_design/d`, { as: 'anna:first', body: {} })).status).toBe(403);
     expect((await ask('DELETE', `${node.url}/billing`, { as: 'anna:first' })).status).toBe(401);
   });
 
@@ -118,9 +110,7 @@ describe('a node with an admin', () => {
     const url = userUrl(node.url, 'anna');
     const { _rev } = (await ask('GET', url, { cookie })).body;
     const changed = { ...user('anna', 'second', ['staff']), _rev };
-    expect((await ask('PUT', url, { cookie, body: { ...changed, roles: ['boss'] } })).body.reason).toMatch(
-      /roles/,
-    );
+    expect((await ask('PUT', url, { cookie, body: { ...changed, roles: ['boss'] } })).body.reason).toMatch(/roles/);
     expect((await ask('PUT', url, { cookie, body: changed })).status).toBe(201);
     expect(await session()).toEqual({ name: null, roles: [] });
     expect((await ask('GET', url, { as: 'anna:first' })).body).toMatchObject({

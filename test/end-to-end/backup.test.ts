@@ -27,13 +27,7 @@ interface Reply {
   readonly json: Record<string, unknown>;
 }
 
-async function ask(
-  node: TestNode,
-  method: string,
-  path: string,
-  body?: unknown,
-  user = admin,
-): Promise<Reply> {
+async function ask(node: TestNode, method: string, path: string, body?: unknown, user = admin): Promise<Reply> {
   const answer = await fetch(`${node.url}${path}`, {
     method,
     headers: { 'content-type': 'application/json', ...authorization(user) },
@@ -76,8 +70,7 @@ beforeAll(async () => {
     _id: at === 0 ? 'constructor' : `d${at}`,
     at,
   }));
-  for (const name of ['ledger', 'calendar', 'carts'])
-    await ask(source, 'POST', `/${name}/_bulk_docs`, { docs });
+  for (const name of ['ledger', 'calendar', 'carts']) await ask(source, 'POST', `/${name}/_bulk_docs`, { docs });
   // A conflict, a deletion, a number that JavaScript would change, a local document, and contents small, large and empty.
   const branch = (digest: string, from: string) => ({
     _id: 'torn',
@@ -138,9 +131,7 @@ describe('into a new cluster', () => {
 
   test('attachments have their contents', async () => {
     const read = async (path: string) =>
-      Buffer.from(
-        await (await fetch(`${target.url}/ledger/${path}`, { headers: authorization(admin) })).arrayBuffer(),
-      );
+      Buffer.from(await (await fetch(`${target.url}/ledger/${path}`, { headers: authorization(admin) })).arrayBuffer());
     expect([String(await read('small/10')), String(await read('small/2'))]).toEqual(['hello', '']);
     expect((await read('large/photo')).equals(large)).toBe(true);
   });
@@ -194,11 +185,9 @@ test('into the old cluster: a deleted database is back, deleted documents when t
 test('members get no part of a database that is being restored', async () => {
   const counts = new Set<unknown>();
   let isRestored = false;
-  const restoring = tercet(source, 'restore', file, '--database', 'calendar', '--as', 'watched').finally(
-    () => {
-      isRestored = true;
-    },
-  );
+  const restoring = tercet(source, 'restore', file, '--database', 'calendar', '--as', 'watched').finally(() => {
+    isRestored = true;
+  });
   for (let isLast = false; !isLast; ) {
     isLast = isRestored;
     const answer = await fetch(`${source.url}/watched`, { headers: authorization('kim:sesame') });
@@ -211,10 +200,7 @@ test('members get no part of a database that is being restored', async () => {
 
 test('a database of the backup can have another name', async () => {
   const { code, text } = await tercet(source, 'restore', file, '--database', 'carts', '--as', 'carts-then');
-  expect([code, text]).toEqual([
-    0,
-    expect.stringContaining(`carts-then: ${documents.toLocaleString('en')} restored`),
-  ]);
+  expect([code, text]).toEqual([0, expect.stringContaining(`carts-then: ${documents.toLocaleString('en')} restored`)]);
   expect(await contentOf(source, 'carts-then')).toEqual(await contentOf(source, 'carts'));
 }, 60_000);
 
@@ -272,14 +258,7 @@ test('many databases go through a pipe with their settings, and are reported in 
   // An interrupted restore leaves such a database behind.
   await put(to, `${names[0]}?strategy=multi-leader&resolver=text`);
   const pipe = '"$0" "$1" backup - --url "$2" | "$0" "$1" restore - --url "$3"';
-  const { stderr } = await promisify(execFile)('sh', [
-    '-c',
-    pipe,
-    process.execPath,
-    builtMain(),
-    from.url,
-    to.url,
-  ]);
+  const { stderr } = await promisify(execFile)('sh', ['-c', pipe, process.execPath, builtMain(), from.url, to.url]);
   expect(stderr).toContain('41 databases: 40 restored\n');
   expect(stderr).not.toContain('userdb-');
   for (const name of names) {
@@ -314,8 +293,7 @@ test('sign-up is open again in a new cluster, and a _users in use keeps its _sec
 
 test('a wrong file, a server that is no node and a release without backups get one sentence each', async () => {
   const other = createServer((request, response) => {
-    if (request.url?.startsWith('/_backup'))
-      response.writeHead(404).end('{"error":"not_found","reason":"missing"}');
+    if (request.url?.startsWith('/_backup')) response.writeHead(404).end('{"error":"not_found","reason":"missing"}');
     else response.end('<html>');
   });
   await once(other.listen(0, '127.0.0.1'), 'listening');

@@ -39,59 +39,50 @@ async function untilIdle(): Promise<void> {
   });
 }
 
-describe.each(['single-leader', 'multi-leader', 'leaderless'])(
-  'behind a load balancer, a %s database',
-  (strategy) => {
-    const name = strategy.replace('-', '_');
+describe.each(['single-leader', 'multi-leader', 'leaderless'])('behind a load balancer, a %s database', (strategy) => {
+  const name = strategy.replace('-', '_');
 
-    test('is copied whole, idles quietly, follows changes, and is not read again', async () => {
-      expect(await ask('PUT', `${balancer.url}/${name}?strategy=${strategy}`)).toMatchObject({ status: 201 });
-      const docs = Array.from({ length: documents }, (_, n) => ({ _id: `doc-${n}`, n }));
-      for (const [at, { url }] of nodes.entries()) {
-        await waitUntil(
-          `${name} is on every node`,
-          async () => (await ask('GET', `${url}/${name}`))?.status === 200,
-        );
-        const own = docs.filter(({ n }) => n % nodes.length === at);
-        expect(await ask('POST', `${url}/${name}/_bulk_docs`, { docs: own })).toMatchObject({ status: 201 });
-      }
-      const phone = new PouchDB(`phone-${name}`, { adapter: 'memory' });
-      const server = () => remotePouchDB(`${balancer.url}/${name}`);
-      const sync = phone.sync(server(), { live: true, retry: true });
-      const count = async () => (await phone.info()).doc_count;
-      await waitUntil('the phone has everything', async () => (await count()) === documents);
+  test('is copied whole, idles quietly, follows changes, and is not read again', async () => {
+    expect(await ask('PUT', `${balancer.url}/${name}?strategy=${strategy}`)).toMatchObject({ status: 201 });
+    const docs = Array.from({ length: documents }, (_, n) => ({ _id: `doc-${n}`, n }));
+    for (const [at, { url }] of nodes.entries()) {
+      await waitUntil(`${name} is on every node`, async () => (await ask('GET', `${url}/${name}`))?.status === 200);
+      const own = docs.filter(({ n }) => n % nodes.length === at);
+      expect(await ask('POST', `${url}/${name}/_bulk_docs`, { docs: own })).toMatchObject({ status: 201 });
+    }
+    const phone = new PouchDB(`phone-${name}`, { adapter: 'memory' });
+    const server = () => remotePouchDB(`${balancer.url}/${name}`);
+    const sync = phone.sync(server(), { live: true, retry: true });
+    const count = async () => (await phone.info()).doc_count;
+    await waitUntil('the phone has everything', async () => (await count()) === documents);
 
-      await untilIdle();
+    await untilIdle();
 
-      await server().put({ _id: 'late', n: -1 });
-      await waitUntil('a change arrives', async () => (await count()) === documents + 1);
-      await phone.put({ _id: 'mine', n: -2 });
-      for (const { url } of nodes) {
-        await waitUntil('a change of the phone is everywhere', async () => {
-          return (await ask('GET', `${url}/${name}/mine`))?.status === 200;
-        });
-      }
-      // Replicas of a leaderless database may get a document one after the other, and the sync reads each one's change.
-      await untilIdle();
-      sync.cancel();
-      await sync.catch(() => undefined);
+    await server().put({ _id: 'late', n: -1 });
+    await waitUntil('a change arrives', async () => (await count()) === documents + 1);
+    await phone.put({ _id: 'mine', n: -2 });
+    for (const { url } of nodes) {
+      await waitUntil('a change of the phone is everywhere', async () => {
+        return (await ask('GET', `${url}/${name}/mine`))?.status === 200;
+      });
+    }
+    // Replicas of a leaderless database may get a document one after the other, and the sync reads each one's change.
+    await untilIdle();
+    sync.cancel();
+    await sync.catch(() => undefined);
 
-      const once = balancer.requests.length;
-      const again = await phone.replicate.from(server());
-      expect(again).toMatchObject({ ok: true, docs_written: 0 });
-      expect(again.docs_read).toBe(0);
-      expect(balancer.requests.length - once).toBeLessThan(20);
-    });
-  },
-);
+    const once = balancer.requests.length;
+    const again = await phone.replicate.from(server());
+    expect(again).toMatchObject({ ok: true, docs_written: 0 });
+    expect(again.docs_read).toBe(0);
+    expect(balancer.requests.length - once).toBeLessThan(20);
+  });
+});
 
 test('a client of one node goes on at another one, where it does not begin again', async () => {
   const [first, second] = nodes as [TestNode, TestNode];
   await ask('PUT', `${first.url}/notes?strategy=multi-leader`);
-  await waitUntil(
-    'the database is there',
-    async () => (await ask('GET', `${second.url}/notes`))?.status === 200,
-  );
+  await waitUntil('the database is there', async () => (await ask('GET', `${second.url}/notes`))?.status === 200);
   const docs = Array.from({ length: documents }, (_, n) => ({ _id: `note-${n}`, n }));
   await ask('POST', `${first.url}/notes/_bulk_docs`, { docs });
   await waitUntil('both nodes have everything', async () => {

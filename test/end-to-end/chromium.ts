@@ -6,22 +6,11 @@ import { findBrowser } from '../find-browser.ts';
 /** Chromium reads only the last such list, so this one repeats those of Playwright's that keep pages local and navigations plain. */
 const disabledFeatures = [
   ...['AimEnabled', 'LensOverlay', 'MediaRouter', 'NetworkTimeServiceQuerying', 'OptimizationHints'],
-  ...[
-    'HttpsFirstBalancedModeAutoEnable',
-    'HttpsUpgrades',
-    'PreconnectToSearch',
-    'ThirdPartyStoragePartitioning',
-  ],
+  ...['HttpsFirstBalancedModeAutoEnable', 'HttpsUpgrades', 'PreconnectToSearch', 'ThirdPartyStoragePartitioning'],
   ...['AvoidCorsURLLoaderRestartOnRedirect', 'AvoidUnnecessaryBeforeUnloadCheckSync'],
   ...['DestroyProfileOnBrowserClose', 'PaintHolding'],
   // Each window would render an address bar that nobody sees. That takes more processor time than most pages.
-  ...[
-    'InitialWebUI',
-    'PreloadTopChromeWebUI',
-    'WebUIOmniboxAimPopup',
-    'WebUIOmniboxPopup',
-    'WebUIReloadButton',
-  ],
+  ...['InitialWebUI', 'PreloadTopChromeWebUI', 'WebUIOmniboxAimPopup', 'WebUIOmniboxPopup', 'WebUIReloadButton'],
   'SpareRendererForSitePerProcess',
 ];
 

@@ -178,9 +178,7 @@ describe('A client that coordinates', () => {
   test('wrong counts are refused before anything is sent', async () => {
     const carts = await cartsOf('counts');
     await expect(carts.get('x', { r: 4 })).rejects.toThrow('r must be a whole number from 1 to 3');
-    expect(() => carts.put({ _id: 'x', items: [] }, { w: 0 })).toThrow(
-      'w must be a whole number from 1 to 3',
-    );
+    expect(() => carts.put({ _id: 'x', items: [] }, { w: 0 })).toThrow('w must be a whole number from 1 to 3');
     await expect(cartsOf('counts', { r: 9 })).rejects.toThrow(RangeError);
   });
 
@@ -281,8 +279,7 @@ describe('While a replica is away', () => {
       const { document, siblings } = await asked.get(id);
       // A replica that has just started may be late by itself. The next one then makes the edit too, with another history.
       if (edits === 1) expect([document?._rev, siblings, lateMs]).toEqual([written.rev, [], 0]);
-      else
-        expect(new Set([document, ...siblings].map((leaf) => leaf?.items.join()))).toEqual(new Set(['milk']));
+      else expect(new Set([document, ...siblings].map((leaf) => leaf?.items.join()))).toEqual(new Set(['milk']));
     }
   });
 

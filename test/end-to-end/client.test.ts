@@ -40,9 +40,7 @@ describe('The client', () => {
     await created('exact');
     const url = `${node.url}/exact/a`;
     await fetch(url, { method: 'PUT', body: '{"text":"one","total":12345678901234567890}' });
-    const notes = connect(node.url, { exactNumbers: true }).database<Note & { total: number | ExactNumber }>(
-      'exact',
-    );
+    const notes = connect(node.url, { exactNumbers: true }).database<Note & { total: number | ExactNumber }>('exact');
     const [listed] = await collect(notes.all());
     expect(listed?.total).toEqual(new ExactNumber('12345678901234567890'));
     await notes.put({ ...(await notes.get('a'))!, text: 'two' });
@@ -70,8 +68,7 @@ describe('The client', () => {
     const once = { idempotencyKey: 'first note' };
     const added = await notes.add({ text: 'one' }, once);
     expect(await notes.add({ text: 'one' }, once)).toEqual(added);
-    const put = () =>
-      notes.put({ _id: added.id, _rev: added.rev, text: 'two' }, { idempotencyKey: 'change' });
+    const put = () => notes.put({ _id: added.id, _rev: added.rev, text: 'two' }, { idempotencyKey: 'change' });
     expect(await put()).toEqual(await put());
     const bulk = () => notes.bulk([{ text: 'three' }, { text: 'three' }], { idempotencyKey: 'two notes' });
     const rows = await bulk();

@@ -51,9 +51,7 @@ const ordinaryRequests = {
   expecting: (path: string, text: string) =>
     rawRequest('PUT', `${path}/text`, [`Content-Length: ${text.length}`, 'Expect: 100-continue'], text),
   chunked: (path: string, text: string) => {
-    const chunks = (text.match(/.{1,7000}/g) ?? []).map(
-      (part) => `${part.length.toString(16)}\r\n${part}\r\n`,
-    );
+    const chunks = (text.match(/.{1,7000}/g) ?? []).map((part) => `${part.length.toString(16)}\r\n${part}\r\n`);
     return rawRequest('PUT', `${path}/text`, ['Transfer-Encoding: chunked'], `${chunks.join('')}0\r\n\r\n`);
   },
   download: () => get('/pages/large/text'),
@@ -77,8 +75,7 @@ const lastRequests = {
 const keyOf = <T extends object>(table: T) => fc.constantFrom(...(Object.keys(table) as (keyof T)[]));
 
 /** A stream that lasts gets its next fault only with its next connection. It stalls in the pause before each. */
-const anyEnd = (bytes: Parameters<typeof anyFault>[0]) =>
-  anyFault(bytes).filter(({ kind }) => kind !== 'stall');
+const anyEnd = (bytes: Parameters<typeof anyFault>[0]) => anyFault(bytes).filter(({ kind }) => kind !== 'stall');
 
 const anyVisit = fc.record({
   isTls: fc.constantFrom(false, false, true),
@@ -109,11 +106,7 @@ function requestsOf({ last, requests, welcomes }: Visit, visit: number): readonl
 
 /** Other strategies write over the peers' connections, whose faults may cut an answer. */
 function needsAllAnswers({ fault, last, requests }: Visit): boolean {
-  return (
-    fault.kind === 'stall' &&
-    last === undefined &&
-    requests.every(({ database }) => database === 'multi-leader')
-  );
+  return fault.kind === 'stall' && last === undefined && requests.every(({ database }) => database === 'multi-leader');
 }
 
 /** Sends all requests at once, closes its half when `answerCount` answers have begun, and gives what came back. */
@@ -169,11 +162,7 @@ interface Stored {
 async function checkedPaths({ url }: TestNode): Promise<readonly string[]> {
   const paths: string[] = [];
   for (const database of strategies) {
-    const { json } = await untilStatus(
-      200,
-      'GET',
-      `${url}/${database}/_all_docs?include_docs=true&attachments=true`,
-    );
+    const { json } = await untilStatus(200, 'GET', `${url}/${database}/_all_docs?include_docs=true&attachments=true`);
     for (const { doc } of json.rows as { doc: Stored }[]) {
       const content = doc.text ?? atob(doc._attachments?.text.data ?? '');
       expect(content === contentOf(doc._id), `the content of ${database}/${doc._id}`).toBe(true);
@@ -223,8 +212,7 @@ test(`faults of connections end no node and change no bytes (TERCET_SEED=${seed}
       const received = await converse(socket, requests, answerCount);
       for (const [, id, place] of received.matchAll(/"ok":true,"id":"(\d+-(\d+)-\d+)"/g))
         acknowledged.push(`${visit.requests[Number(place)]!.database}/${id}`);
-      if (needsAllAnswers(visit))
-        expect(statusesIn(received), JSON.stringify(visit)).toHaveLength(requests.length);
+      if (needsAllAnswers(visit)) expect(statusesIn(received), JSON.stringify(visit)).toHaveLength(requests.length);
     }
   };
   const visiting = Promise.all(Array.from({ length: clientCount }, visitAll));

@@ -65,10 +65,7 @@ test('said to be moved while the original runs, it cannot be forced to lead', as
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ node: original.name, force: true }),
   });
-  expect([answer.status, await answer.text()]).toEqual([
-    412,
-    expect.stringContaining('there is nothing to force'),
-  ]);
+  expect([answer.status, await answer.text()]).toEqual([412, expect.stringContaining('there is nothing to force')]);
   moved.child.kill('SIGTERM');
   await moved.exited;
   await agreedLeader(nodes);
@@ -78,16 +75,12 @@ test('said to be moved while the original runs, it cannot be forced to lead', as
 test('as a cluster of its own it has all data, takes writes, and leaves the other one alone', async () => {
   const { leader, term } = await agreedLeader(nodes);
   const own = await serve('--new-cluster');
-  for (const name of ['ledger', 'calendar', 'carts'])
-    await untilStatus(200, 'GET', `${own.url}/${name}/before`);
+  for (const name of ['ledger', 'calendar', 'carts']) await untilStatus(200, 'GET', `${own.url}/${name}/before`);
   await untilStatus(201, 'PUT', `${own.url}/ledger/apart`, {});
   await untilStatus(201, 'PUT', `${own.url}/calendar/apart`, {});
-  await waitUntil(
-    'a write of the leaderless database is confirmed by the one owner that is left',
-    async () => {
-      return (await ask('PUT', `${own.url}/carts/apart-${Math.random()}`, {}))?.status === 201;
-    },
-  );
+  await waitUntil('a write of the leaderless database is confirmed by the one owner that is left', async () => {
+    return (await ask('PUT', `${own.url}/carts/apart-${Math.random()}`, {}))?.status === 201;
+  });
   const view = (await ask('GET', `${own.url}/_cluster`))?.json;
   expect(view).toMatchObject({ role: 'leader', nodes: [{ name: 'n3' }] });
 
@@ -109,8 +102,7 @@ test('as a cluster of its own it has all data, takes writes, and leaves the othe
 }, 60_000);
 
 test('laid over the original it is refused; said to be the original all the same, it gets what it forgot', async () => {
-  for (const name of ['ledger', 'calendar'])
-    await untilStatus(201, 'PUT', `${original.url}/${name}/late`, {});
+  for (const name of ['ledger', 'calendar']) await untilStatus(201, 'PUT', `${original.url}/${name}/late`, {});
   await untilStatus(200, 'GET', `${nodes[0]!.url}/calendar/late`);
   await original.stop();
   await cp(backup, original.dataDirectory, { recursive: true });

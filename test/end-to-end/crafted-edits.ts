@@ -1,13 +1,6 @@
 /** Updates of Yjs that no editor would write, and that take Yjs long. */
 
-import {
-  createEncoder,
-  toUint8Array,
-  writeAny,
-  writeUint8,
-  writeVarString,
-  writeVarUint,
-} from 'lib0/encoding';
+import { createEncoder, toUint8Array, writeAny, writeUint8, writeVarString, writeVarUint } from 'lib0/encoding';
 
 type Place = readonly [client: number, clock: number];
 
@@ -25,10 +18,7 @@ export interface Author {
   readonly pieces: readonly Piece[];
 }
 
-export type Deletion = readonly [
-  client: number,
-  ranges: readonly (readonly [clock: number, length: number])[],
-];
+export type Deletion = readonly [client: number, ranges: readonly (readonly [clock: number, length: number])[]];
 
 export function times<Item>(length: number, make: (at: number) => Item): Item[] {
   return Array.from({ length }, (_, at) => make(at));

@@ -54,11 +54,7 @@ export async function startCuttableCluster(
       links.set(`${name} ${peer}`, link);
       peers[peer] = `http://127.0.0.1:${link.port}`;
     }
-    const flags = [
-      ...(options.flags ?? []),
-      ...flagsOf(name),
-      ...['--advertise', `http://127.0.0.1:${nowhere}`],
-    ];
+    const flags = [...(options.flags ?? []), ...flagsOf(name), ...['--advertise', `http://127.0.0.1:${nowhere}`]];
     return harness.startNode({ ...options, name, port: ports[from]!, peers, flags });
   });
   const nodes = await Promise.all(starting);

@@ -171,9 +171,7 @@ describe('the things to try, pasted as they are printed', () => {
 
   test('switch the ledger to another strategy and back', async () => {
     const output = await paste(linesOf(dev.stdout(), 'Switch the ledger'), cwd);
-    expect(output).toMatch(
-      /in the way +nothing\nledger is multi-leader now.\nledger is single-leader now.\n$/,
-    );
+    expect(output).toMatch(/in the way +nothing\nledger is multi-leader now.\nledger is single-leader now.\n$/);
   }, 120_000);
 
   test('sync a PouchDB, and the second time copies nothing', async () => {

@@ -106,9 +106,7 @@ async function startLedBySmallDisk(dataDirectory: string): Promise<readonly Test
   const ports = await freePorts(3);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const nodes = await Promise.all(
-    ports.map((port, at) =>
-      harness.startNode({ name: `n${at + 1}`, port, peers, ...(at === 0 && { dataDirectory }) }),
-    ),
+    ports.map((port, at) => harness.startNode({ name: `n${at + 1}`, port, peers, ...(at === 0 && { dataDirectory }) })),
   );
   await createLedger(nodes);
   await waitUntil('n1 leads', async () => {

@@ -12,9 +12,7 @@ import { createDatabase } from './single-leader-cluster.ts';
 
 const runFile = promisify(execFile);
 const programsIn = (path: string) =>
-  [...readFileSync(join(root, path), 'utf8').matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(
-    ([, program = '']) => program,
-  );
+  [...readFileSync(join(root, path), 'utf8').matchAll(/^```ts\n([\s\S]*?)^```/gm)].map(([, program = '']) => program);
 /** The programs of a released manual have to keep working. */
 const programs = ['test/fixtures/client-programs-of-35f39a2.txt', 'docs/apps/client.md', 'README.md'].flatMap(
   programsIn,

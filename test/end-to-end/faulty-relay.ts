@@ -41,10 +41,7 @@ export interface FaultyRelay {
 }
 
 /** @param nextFault called for each new connection */
-export async function openFaultyRelay(
-  nodePort: number,
-  nextFault: () => Fault | undefined,
-): Promise<FaultyRelay> {
+export async function openFaultyRelay(nodePort: number, nextFault: () => Fault | undefined): Promise<FaultyRelay> {
   const sockets = new Set<Socket>();
   let struck = 0;
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
@@ -90,8 +87,7 @@ function pass(from: Socket, to: Socket, fault: Fault | undefined, strike: (fault
   if (fault === undefined) return void from.pipe(to);
   let left = fault.afterBytes;
   const end = () => to.end();
-  const write = (bytes: Buffer) =>
-    new Promise((resolve) => (to.writable ? to.write(bytes, resolve) : resolve(null)));
+  const write = (bytes: Buffer) => new Promise((resolve) => (to.writable ? to.write(bytes, resolve) : resolve(null)));
   const count = async (bytes: Buffer) => {
     if (bytes.length < left) {
       left -= bytes.length;

@@ -23,10 +23,7 @@ test('a validation that nothing but the end of its thread stops refuses its writ
     return { status: answer.status, body: (await answer.json()) as { readonly [member: string]: unknown } };
   };
   const rule = { validate_doc_update: `function (doc) { if (doc.bad) throw { forbidden: 'bad' }; }` };
-  for (const [name, design] of [
-    ['hurt', { validate_doc_update: hurting }] as const,
-    ['other', rule] as const,
-  ]) {
+  for (const [name, design] of [['hurt', { validate_doc_update: hurting }] as const, ['other', rule] as const]) {
     expect((await send('PUT', `/${name}`)).status).toBe(201);
     expect((await send('PUT', `/${name}/_design/v`, design)).status).toBe(201);
   }

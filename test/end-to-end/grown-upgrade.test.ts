@@ -30,8 +30,7 @@ test('nodes of 0.4.0 become further owners, and a chosen n stays', { timeout: 12
   const n2 = await harness.startNode({ name: 'n2', flags, main: () => mainOfSecond });
   const n3 = await harness.startNode({ name: 'n3', flags, main: () => released });
   const nodes = [n1, n2, n3];
-  for (const { name, url } of [n2, n3])
-    await untilStatus(201, 'POST', `${n1.url}/_cluster/nodes`, { name, url });
+  for (const { name, url } of [n2, n3]) await untilStatus(201, 'POST', `${n1.url}/_cluster/nodes`, { name, url });
   await untilStatus(200, 'POST', `${n1.url}/_cluster/nodes/n2/promote?with=n3`);
   await createDatabase(nodes, 'chosen', 'strategy=leaderless&n=1');
 

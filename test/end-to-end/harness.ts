@@ -119,9 +119,7 @@ export function openHarness(): Harness {
     temporaryDirectory,
     async startCluster(count, options = {}) {
       const ports = await freePorts(count);
-      const peers = Object.fromEntries(
-        ports.map((port, index) => [`n${index + 1}`, `http://127.0.0.1:${port}`]),
-      );
+      const peers = Object.fromEntries(ports.map((port, index) => [`n${index + 1}`, `http://127.0.0.1:${port}`]));
       const nodes = await Promise.all(
         ports.map((port, index) => startNode({ ...options, name: `n${index + 1}`, port, peers })),
       );

@@ -24,8 +24,7 @@ async function send({ url }: TestNode, ...[method, path, body, headers]: Request
   return `${reply.status} ${(await reply.text()).slice(0, 2_000)}`;
 }
 
-const list = (length: number, item: (at: number) => string) =>
-  Array.from({ length }, (_, at) => item(at)).join();
+const list = (length: number, item: (at: number) => string) => Array.from({ length }, (_, at) => item(at)).join();
 const members = (count: number, value = '0') => list(count, (at) => `"k${at.toString(36)}":${value}`);
 const wide = members(100_000);
 const long = 'é'.repeat(1_000_000);
@@ -70,12 +69,7 @@ const refused: readonly (readonly [limit: string, ...Request])[] = [
   ['definitionSizeMax', 'PUT', '/db/_design/wide', `{${wide}}`],
   ['definitionSizeMax', 'PUT', '/db/_design/wide?new_edits=false', `{"_rev":"1-a",${wide}}`],
   ['definitionSizeMax', 'COPY', '/db/wide', undefined, { destination: '_design/copy' }],
-  [
-    'definitionSizeMax',
-    'POST',
-    '/db/_index',
-    `{"index":{"fields":["a"],"partial_filter_selector":${filter}}}`,
-  ],
+  ['definitionSizeMax', 'POST', '/db/_index', `{"index":{"fields":["a"],"partial_filter_selector":${filter}}}`],
   ['definitionSizeMax', 'PUT', ownDocument, `{${user},${wide}}`],
   ['definitionSizeMax', 'PUT', '/db/_security', `{${wide}}`],
   ['objectMembersMax', 'PUT', '/db/wider', `{${members(200_001)}}`],
@@ -93,12 +87,7 @@ const deep = `${'['.repeat(300)}${']'.repeat(300)}`;
 const sliced: readonly (readonly [answer: string, ...Request])[] = [
   ['{"k1":0}', 'POST', '/db/_find', '{"selector":{},"fields":["k1"]}'],
   ['{"k1":0}', 'POST', '/db/_changes?filter=_selector&include_docs=true', '{"selector":{},"fields":["k1"]}'],
-  [
-    '"wide"',
-    'POST',
-    '/db/_changes?filter=_doc_ids',
-    `{"doc_ids":["wide",${list(99_999, (at) => `"${at}"`)}]}`,
-  ],
+  ['"wide"', 'POST', '/db/_changes?filter=_doc_ids', `{"doc_ids":["wide",${list(99_999, (at) => `"${at}"`)}]}`],
   ['_local/copy', 'COPY', '/db/wide', undefined, { destination: '_local/copy' }],
   ['nested too deeply', 'PUT', '/db/deep', `{"a":[${list(300_000, () => '{}')},${deep}]}`],
   ['at most 10000 documents', 'POST', '/db/_transact', `{"reads":{${wide}}}`],
@@ -106,13 +95,10 @@ const sliced: readonly (readonly [answer: string, ...Request])[] = [
 
 describe('Heavy requests of one user', { timeout: 60_000 }, () => {
   // skip: the probe reads the processor time of a thread from /proc.
-  it.skipIf(probeMissing).for(sliced)(
-    'leave the main thread free: %s from %s %s',
-    async ([answer, ...request]) => {
-      const work = async () => expect(await send(nodes[0]!, ...request)).toContain(answer);
-      expect(await probe.longestHoldMs(nodes, work)).toBeLessThan(holdMsMax);
-    },
-  );
+  it.skipIf(probeMissing).for(sliced)('leave the main thread free: %s from %s %s', async ([answer, ...request]) => {
+    const work = async () => expect(await send(nodes[0]!, ...request)).toContain(answer);
+    expect(await probe.longestHoldMs(nodes, work)).toBeLessThan(holdMsMax);
+  });
 
   it('are answered or refused while all nodes get them, and no leader changes', async () => {
     const before = await terms();

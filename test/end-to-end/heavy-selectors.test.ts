@@ -11,8 +11,7 @@ async function send(method: string, path: string, body: object = {}): Promise<st
   return (await fetch(node.url + path, { method, headers, body: JSON.stringify(body) })).text();
 }
 
-const times = <Item>(length: number, item: (at: number) => Item) =>
-  Array.from({ length }, (_, at) => item(at));
+const times = <Item>(length: number, item: (at: number) => Item) => Array.from({ length }, (_, at) => item(at));
 const hardPattern = { text: { $regex: '(a?){100}$' } };
 
 // skip: the probe reads the processor time of a thread from /proc.
@@ -40,12 +39,7 @@ describe.skipIf(probeMissing)('A selector that takes long', () => {
       '"docs_written":1',
     ],
     ['conditions for each element', '/db/_find', { selector: elements }, '"long"'],
-    [
-      'a long $all',
-      '/db/_find',
-      { selector: { list: { $all: times(1_000, (at) => 9_999 - at) } } },
-      '"long"',
-    ],
+    ['a long $all', '/db/_find', { selector: { list: { $all: times(1_000, (at) => 9_999 - at) } } }, '"long"'],
     [
       'a long $in',
       '/db/_find',

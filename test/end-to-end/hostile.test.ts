@@ -11,13 +11,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { type Neighbour, startNeighbour } from './neighbour.ts';
-import {
-  descriptorsMax,
-  figuresMissing,
-  openSockets,
-  peakResidentBytes,
-  residentBytes,
-} from './process-figures.ts';
+import { descriptorsMax, figuresMissing, openSockets, peakResidentBytes, residentBytes } from './process-figures.ts';
 import {
   connectTo,
   jsonRequest as json,
@@ -124,8 +118,7 @@ describe('bodies', () => {
   });
 
   test('members called __proto__ and constructor are data, not power', async () => {
-    const body =
-      '{"__proto__":{"isAdmin":true,"a":1},"constructor":{"prototype":{"a":1}},"docs":[],"keys":[]}';
+    const body = '{"__proto__":{"isAdmin":true,"a":1},"constructor":{"prototype":{"a":1}},"docs":[],"keys":[]}';
     for (const [method, path] of endpoints) {
       const reply = await sendRaw(node.port, json(method, path, body));
       const what = `${method} ${path}: ${JSON.stringify(reply)}`;
@@ -318,11 +311,7 @@ describe('connections', () => {
   test.each([
     ['headers', 'PUT /db/slow HTTP/1.1\r\nHost: localhost\r\nX-Slow: ', 'x'],
     ['bodies', 'PUT /db/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n\r\n{"a":"', 'x'],
-    [
-      'chunks',
-      'PUT /db/slow HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n',
-      '1\r\n \r\n',
-    ],
+    ['chunks', 'PUT /db/slow HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n', '1\r\n \r\n'],
     ['uploads', 'PUT /db/slow/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n\r\n', 'x'],
   ])('hundreds of senders of slow %s are told that it takes too long', async (_what, first, then) => {
     const sockets = await open(200, Buffer.from(first));

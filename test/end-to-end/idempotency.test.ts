@@ -24,13 +24,7 @@ interface Course {
 }
 
 /** Asks one node after the other until one says what became of it. */
-async function insist(
-  client: number,
-  method: string,
-  path: string,
-  body: object,
-  course: Course,
-): Promise<Reply> {
+async function insist(client: number, method: string, path: string, body: object, course: Course): Promise<Reply> {
   const headers = { 'idempotency-key': `${client} ${method} ${path} ${JSON.stringify(body)}` };
   for (let turn = client; ; turn += 1) {
     const node = nodes[turn % nodes.length] as TestNode;
@@ -90,9 +84,7 @@ test('nothing is done twice, and nothing is left out, when leaders are killed an
     client === undefined ? [] : [`${client}: ${n ?? pair}`],
   );
   const wanted = counts.flatMap((count, client) =>
-    Array.from({ length: count }, (_, at) =>
-      ['', ' a', ' b'].map((end) => `${client}: ${at + 1}${end}`),
-    ).flat(),
+    Array.from({ length: count }, (_, at) => ['', ' a', ' b'].map((end) => `${client}: ${at + 1}${end}`)).flat(),
   );
   expect(added.toSorted()).toEqual(wanted.toSorted());
   const counters = rows.filter(({ id }) => id.startsWith('counter-'));

@@ -17,10 +17,7 @@ beforeAll(async () => {
   builtMain();
   cluster = await openTestCluster({ admins: { anna: 'secret' } });
   cwd = await mkdtemp(join(tmpdir(), 'tercet-import-'));
-  await writeFile(
-    join(cwd, 'people.csv'),
-    iconv.encode('이름;zip\r\n똠방각하;01234\r\n하나\r\n둘;10115\r\n', 'cp949'),
-  );
+  await writeFile(join(cwd, 'people.csv'), iconv.encode('이름;zip\r\n똠방각하;01234\r\n하나\r\n둘;10115\r\n', 'cp949'));
 }, 120_000);
 afterAll(async () => {
   await cluster.close();
@@ -30,11 +27,8 @@ afterAll(async () => {
 function tercet(words: string, input = ''): Promise<{ code: number | null; out: string; errors: string }> {
   const env = { TERCET_ADMIN: 'anna:secret', TERCET_URL: cluster.urls[1] };
   return new Promise((resolve) => {
-    const child = execFile(
-      process.execPath,
-      [builtMain(), ...words.split(' ')],
-      { cwd, env },
-      (_, out, errors) => resolve({ code: child.exitCode, out, errors }),
+    const child = execFile(process.execPath, [builtMain(), ...words.split(' ')], { cwd, env }, (_, out, errors) =>
+      resolve({ code: child.exitCode, out, errors }),
     );
     if (input === '') child.stdin!.destroy();
     else child.stdin!.end(input);
@@ -42,34 +36,22 @@ function tercet(words: string, input = ''): Promise<{ code: number | null; out: 
 }
 
 it('shows the first documents and the bad rows without a node', async () => {
-  const { code, errors, out } = await tercet(
-    `import people people.csv --dry-run --id zip --url ${await closedUrl()}`,
-  );
-  expect(out).toBe(
-    '{"_id":"01234","이름":"똠방각하","zip":"01234"}\n{"_id":"10115","이름":"둘","zip":"10115"}\n',
-  );
-  expect(errors).toMatch(
-    /Line 3: The row has 1 cell.*--short-rows.*\nThe file has 2 documents and 1 bad row/,
-  );
+  const { code, errors, out } = await tercet(`import people people.csv --dry-run --id zip --url ${await closedUrl()}`);
+  expect(out).toBe('{"_id":"01234","이름":"똠방각하","zip":"01234"}\n{"_id":"10115","이름":"둘","zip":"10115"}\n');
+  expect(errors).toMatch(/Line 3: The row has 1 cell.*--short-rows.*\nThe file has 2 documents and 1 bad row/);
   expect(code).toBe(1);
 });
 
 it('imports a file, the rest of it in a second run, and its own export', async () => {
   const ended = (code: number, end: string) => ({ code, errors: expect.stringContaining(`${end}\n`) });
-  expect(await tercet('import people people.csv')).toMatchObject(
-    ended(1, 'people: 2 documents created, 1 left out'),
-  );
+  expect(await tercet('import people people.csv')).toMatchObject(ended(1, 'people: 2 documents created, 1 left out'));
   expect(await tercet('import people people.csv --short-rows')).toMatchObject(
     ended(0, 'people: 1 document created, 2 there already'),
   );
-  expect(await tercet('export people people.json.gz')).toMatchObject(
-    ended(0, 'Exported 3 documents of people.'),
-  );
+  expect(await tercet('export people people.json.gz')).toMatchObject(ended(0, 'Exported 3 documents of people.'));
   expect(await tercet('import copy people.json.gz')).toMatchObject(ended(0, 'copy: 3 documents created'));
   const { out } = await tercet('export copy - --format csv --selector {"zip":"01234"}');
-  expect(await tercet('import people -', out)).toMatchObject(
-    ended(0, 'people: 0 documents created, 1 there already'),
-  );
+  expect(await tercet('import people -', out)).toMatchObject(ended(0, 'people: 0 documents created, 1 there already'));
 });
 
 it('shows no progress at a fault of the encoding, and does not advise the same import', async () => {

@@ -4,14 +4,7 @@ import { expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
 import { waitUntil } from '../waiting.ts';
 import type { TestNode } from './harness.ts';
-import {
-  agreedLeader,
-  branchesOn,
-  type LeaderView,
-  type Leading,
-  missingOn,
-  viewOf,
-} from './single-leader-cluster.ts';
+import { agreedLeader, branchesOn, type LeaderView, type Leading, missingOn, viewOf } from './single-leader-cluster.ts';
 import { type Load, startLoad } from './single-leader-load.ts';
 
 const rounds = Number(process.env.TERCET_ROUNDS ?? 1);

@@ -10,13 +10,7 @@ import { performance } from 'node:perf_hooks';
 import { afterAll, describe, expect, test } from 'vitest';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
-import {
-  createLeaderless,
-  lackedBy,
-  startWriting,
-  untilCaughtUp,
-  type WriteLoad,
-} from './leaderless-cluster.ts';
+import { createLeaderless, lackedBy, startWriting, untilCaughtUp, type WriteLoad } from './leaderless-cluster.ts';
 
 const rounds = Number(process.env.TERCET_ROUNDS ?? 1);
 const writesBetween = 100;

@@ -53,10 +53,7 @@ async function missAWrite(paths: readonly string[]): Promise<void> {
   await third.kill();
   for (const path of paths) {
     const reply = await put(first, path, { version: 7, _rev: revs.get(path) });
-    expect([reply.status, reply.headers.get('tercet-quorum')]).toEqual([
-      201,
-      expect.stringMatching(/^w=2\/3; /),
-    ]);
+    expect([reply.status, reply.headers.get('tercet-quorum')]).toEqual([201, expect.stringMatching(/^w=2\/3; /)]);
   }
   await third.start();
 }
@@ -71,10 +68,7 @@ describe('Three replicas, of which the third misses a write', () => {
     await missAWrite(['read/cart']);
     await expectStale(['read/cart']);
     const stale = await ask('GET', `${third.url}/read/cart?r=1`);
-    expect([stale?.json.version, stale?.headers.get('tercet-consistency')]).toEqual([
-      6,
-      'eventual; r=1/3; n3',
-    ]);
+    expect([stale?.json.version, stale?.headers.get('tercet-consistency')]).toEqual([6, 'eventual; r=1/3; n3']);
     await untilAllAnswer(third, 'read');
     const found = async (r: number) => {
       const query = { selector: { version: { $gt: 0 } }, fields: ['version'], r };
@@ -164,10 +158,7 @@ describe('A request', () => {
     expect(list?.headers.get('tercet-consistency')).toBe('eventual; r=1/3; n1');
     expect((await ask('GET', `${first.url}/counts/_all_docs?r=2`))?.status).toBe(400);
     const missing = await ask('GET', `${first.url}/counts/nothing?r=3`);
-    expect([missing?.status, missing?.headers.get('tercet-consistency')]).toEqual([
-      404,
-      'quorum; r=3/3; n1,n2,n3',
-    ]);
+    expect([missing?.status, missing?.headers.get('tercet-consistency')]).toEqual([404, 'quorum; r=3/3; n1,n2,n3']);
     await untilStatus(200, 'PUT', `${third.url}/counts/_security`, { members: { names: ['anna'] } });
     for (const node of nodes) {
       await waitUntil(`${node.name} knows who may read`, async () => {

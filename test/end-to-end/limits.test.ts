@@ -54,12 +54,7 @@ interface Sending {
 }
 
 /** @param body a stream, or a value for JSON */
-async function send(
-  method: string,
-  path: string,
-  body?: unknown,
-  { node = follower, headers }: Sending = {},
-) {
+async function send(method: string, path: string, body?: unknown, { node = follower, headers }: Sending = {}) {
   const outgoing = request(`${node.url}${path}`, {
     agent,
     method,
@@ -204,9 +199,9 @@ describe.each(strategies)('large, %s', { timeout: largeMsMax }, (strategy) => {
     });
     await untilEverywhere(database, keys.length);
     expect((await ask('POST', `${database}/_all_docs`, { keys })).rows.length).toBe(keys.length);
-    expect(
-      (await ask('POST', `${database}/_bulk_get`, { docs: keys.map((id) => ({ id })) })).results.length,
-    ).toBe(keys.length);
+    expect((await ask('POST', `${database}/_bulk_get`, { docs: keys.map((id) => ({ id })) })).results.length).toBe(
+      keys.length,
+    );
     const revisions = (count: number) =>
       Object.fromEntries(written.slice(0, count / 2).map(({ id, rev }) => [id, [rev]]));
     expect(await ask('POST', `${database}/_revs_diff`, revisions(limits.comparedRevisionsMax))).toEqual({});

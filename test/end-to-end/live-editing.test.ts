@@ -27,11 +27,7 @@ test.each(['single-leader', 'multi-leader', 'leaderless'])(
   async (strategy) => {
     const database = `pages-${strategy}`;
     await createDatabase(nodes, database, `strategy=${strategy}`);
-    const [ann, ben, eve] = nodes.map((node) => edit(node, database, 'home')) as [
-      LiveEditor,
-      LiveEditor,
-      LiveEditor,
-    ];
+    const [ann, ben, eve] = nodes.map((node) => edit(node, database, 'home')) as [LiveEditor, LiveEditor, LiveEditor];
     ann.text.insert(0, 'Hello');
     await expect.poll(() => ben.read()).toBe('Hello');
     ben.text.insert(5, ' world');
@@ -57,9 +53,7 @@ test('a document with attachments keeps them, whichever node its editors are con
     await expect.poll(() => editor.read()).toBe('Hello');
     editor.text.insert(5, ' world');
     const stored = async () => (await untilStatus(200, 'GET', url)).json;
-    await expect
-      .poll(stored)
-      .toMatchObject({ text: 'Hello world', _attachments: { picture: { length: 7 } } });
+    await expect.poll(stored).toMatchObject({ text: 'Hello world', _attachments: { picture: { length: 7 } } });
   }
 }, 60_000);
 
@@ -105,8 +99,7 @@ test.each(['single-leader', 'multi-leader'])(
       return edit(second, database, 'home', { doc: editor.doc });
     });
     const read = (text: string) => text.trim().split(/\s+/).toSorted();
-    for (const editor of [...moved, eve])
-      await expect.poll(() => read(editor.read())).toEqual(words.toSorted());
+    for (const editor of [...moved, eve]) await expect.poll(() => read(editor.read())).toEqual(words.toSorted());
     await first.start();
     for (const { url } of nodes) {
       const stored = async () => (await untilStatus(200, 'GET', `${url}/${database}/home`)).json.text;

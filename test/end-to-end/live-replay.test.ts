@@ -48,8 +48,7 @@ test('a real session with each person at another leader ends in the same text ev
       ),
     ),
   );
-  for (const { read } of editors)
-    await expect.poll(() => read() === endContent, { timeout: 60_000 }).toBe(true);
+  for (const { read } of editors) await expect.poll(() => read() === endContent, { timeout: 60_000 }).toBe(true);
   for (const { url } of nodes) {
     const stored = async () => {
       const { json } = await untilStatus(200, 'GET', `${url}/${database}/page?conflicts=true`);

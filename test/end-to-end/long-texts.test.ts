@@ -109,9 +109,7 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
     const askForAll = Uint8Array.of(0, 0, 1, 0);
     await expectNoHold(async () => {
       for (let sent = 0; sent < 3_000; sent++) socket.send(askForAll);
-      await expect
-        .poll(() => answers > 3_000 || socket.readyState === socket.CLOSED, { timeout: 50_000 })
-        .toBe(true);
+      await expect.poll(() => answers > 3_000 || socket.readyState === socket.CLOSED, { timeout: 50_000 }).toBe(true);
     });
     socket.terminate();
   });
@@ -119,10 +117,7 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
   const long = craftUpdate([{ client: 1, pieces: [{ content: 'a'.repeat(40_000) }] }]);
   const everyOther = times(20_000, (at) => [39_998 - 2 * at, 1] as const);
   test.each([
-    [
-      'pieces at one place',
-      [craftUpdate(times(1_500, (at) => ({ client: at, pieces: [{ content: 'a' }] })))],
-    ],
+    ['pieces at one place', [craftUpdate(times(1_500, (at) => ({ client: at, pieces: [{ content: 'a' }] })))]],
     ['deletions', [long, craftUpdate([], [[1, everyOther]]), craftUpdate([], [[1, [[1, 39_999]]]])]],
     [
       'pieces that follow unknown ones',

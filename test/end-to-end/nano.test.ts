@@ -89,9 +89,7 @@ test('documents are inserted, read, headed, updated and destroyed', async () => 
   const { id } = await database.insert({ n: 0 });
   expect(id).toMatch(/^[0-9a-f]{32}$/);
   const { rev } = await database.insert({ n: 1 }, 'one');
-  await expect(database.insert({ n: 2 }, 'one')).rejects.toEqual(
-    refused(409, 'conflict', 'Document update conflict.'),
-  );
+  await expect(database.insert({ n: 2 }, 'one')).rejects.toEqual(refused(409, 'conflict', 'Document update conflict.'));
   const second = await database.insert({ _id: 'one', _rev: rev, n: 2 });
   expect(await database.head('one')).toMatchObject({ etag: `"${second.rev}"` });
   expect(await database.get('one', { revs_info: true, rev: second.rev })).toMatchObject({

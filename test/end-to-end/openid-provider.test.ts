@@ -60,8 +60,7 @@ async function signIn(send: typeof fetch, issuer: string, login: string) {
     code_challenge_method: 'S256',
   });
   let url = await next(`/auth?${wish}`);
-  for (const prompt of ['login', 'consent'])
-    url = await next(await next(url, { prompt, login, password: 'word' }));
+  for (const prompt of ['login', 'consent']) url = await next(await next(url, { prompt, login, password: 'word' }));
   const code = new URL(url).searchParams.get('code')!;
   const answer = await visit('/token', {
     ...app,
@@ -81,9 +80,8 @@ test('people sign in through a rotation of keys and an outage, and no log has th
   const issuer = `https://127.0.0.1:${port}`;
   const [first, second] = [signingKey('RS256'), signingKey('RS256')];
   let answer = providerWith(issuer, [first]).callback();
-  const server = createServer(
-    { cert: readFileSync(files.cert), key: readFileSync(files.key) },
-    (...exchange) => answer(...exchange),
+  const server = createServer({ cert: readFileSync(files.cert), key: readFileSync(files.key) }, (...exchange) =>
+    answer(...exchange),
   );
   const start = () => once(server.listen(port, '127.0.0.1'), 'listening');
   const stop = () => server.close().closeAllConnections();
@@ -97,16 +95,7 @@ test('people sign in through a rotation of keys and an outage, and no log has th
   }
 
   const providers = JSON.stringify({ acme: { issuer, audience: [audience], roles: '/groups' } });
-  const flags = [
-    '--admin',
-    'root:word',
-    '--tls-ca',
-    authority.ca,
-    '--log-level',
-    'trace',
-    '--providers',
-    providers,
-  ];
+  const flags = ['--admin', 'root:word', '--tls-ca', authority.ca, '--log-level', 'trace', '--providers', providers];
   const node = await harness.startNode({ flags });
   const root = { authorization: `Basic ${btoa('root:word')}` };
   const get = (path: string, token?: string) =>
@@ -147,8 +136,7 @@ test('people sign in through a rotation of keys and an outage, and no log has th
   stop();
   await write(eve.access_token, 'first seen during the outage');
   // The node tries a fetch for Dora's key once its pause is over.
-  const refusal = async () =>
-    ((await (await get('/notes', dora.access_token)).json()) as { reason: string }).reason;
+  const refusal = async () => ((await (await get('/notes', dora.access_token)).json()) as { reason: string }).reason;
   await expect.poll(refusal, { interval: 500 }).toContain('cannot get the keys');
   expect(await health()).toMatchObject({
     status: 'ok',
@@ -171,7 +159,7 @@ test('people sign in through a rotation of keys and an outage, and no log has th
 
   await node.stop();
   expect(node.output()).toContain('cannot get the keys of an identity provider');
-  expect(
-    tokens.flatMap((token) => token.split('.').slice(1)).filter((part) => node.output().includes(part)),
-  ).toEqual([]);
+  expect(tokens.flatMap((token) => token.split('.').slice(1)).filter((part) => node.output().includes(part))).toEqual(
+    [],
+  );
 }, 120_000);

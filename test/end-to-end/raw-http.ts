@@ -20,10 +20,7 @@ export async function connectTo(port: number): Promise<Socket> {
 }
 
 /** Sends bytes and gives the first reply; undefined when the connection was closed without one. */
-export async function sendRaw(
-  port: number,
-  ...pieces: (string | Uint8Array)[]
-): Promise<RawReply | undefined> {
+export async function sendRaw(port: number, ...pieces: (string | Uint8Array)[]): Promise<RawReply | undefined> {
   const socket = await connectTo(port);
   try {
     for (const piece of pieces) socket.write(piece);
@@ -38,9 +35,7 @@ export function readReply(socket: Socket): Promise<RawReply | undefined> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     const deadline = setTimeout(() => {
-      reject(
-        new Error(`no reply in ${replyDeadlineMs} ms, only: ${Buffer.concat(chunks).toString('latin1')}`),
-      );
+      reject(new Error(`no reply in ${replyDeadlineMs} ms, only: ${Buffer.concat(chunks).toString('latin1')}`));
     }, replyDeadlineMs);
     const settle = (reply: RawReply | undefined) => {
       clearTimeout(deadline);

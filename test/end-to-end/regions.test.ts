@@ -33,9 +33,7 @@ let regions: readonly (readonly TestNode[])[];
 
 beforeAll(async () => {
   cluster = await startCuttableCluster(harness, 6, { flagsOf: (name) => ['--region', regionOf[name]!] });
-  regions = ['seoul', 'oregon', 'paris'].map((region) =>
-    cluster.nodes.filter(({ name }) => regionOf[name] === region),
-  );
+  regions = ['seoul', 'oregon', 'paris'].map((region) => cluster.nodes.filter(({ name }) => regionOf[name] === region));
   await createDatabase(cluster.nodes, 'ledger', 'strategy=multi-leader');
   for (const region of regions) await leaderOf(region);
 }, 90_000);
@@ -131,17 +129,12 @@ test(
       untilStatus(201, 'PUT', `${node.url}/plans/trip?rev=${json.rev}`, fields);
     await change(seoul, { to: 'Jeju', on: 'Monday' });
     await change(oregon, { to: 'Busan', on: 'Friday' });
-    for (const { url } of cluster.nodes)
-      expect((await ask('POST', `${url}/_session`, anna))?.status).toBe(200);
+    for (const { url } of cluster.nodes) expect((await ask('POST', `${url}/_session`, anna))?.status).toBe(200);
     const created = await ask('PUT', `${cluster.nodes[5]!.url}/new-one?strategy=multi-leader`);
     // A leader that does not answer may still have the request.
     expect(created?.status).toBe(503);
     expect(['no_leader', 'write_outcome_unknown']).toContain(created?.json.error);
-    await waitUntil(
-      'the cut has lasted long enough',
-      () => performance.now() - cutAt >= cutMs,
-      2 * cutMs + 20_000,
-    );
+    await waitUntil('the cut has lasted long enough', () => performance.now() - cutAt >= cutMs, 2 * cutMs + 20_000);
     const during = writing.acknowledged.filter(({ at }) => at > cutAt + cutMs / 3);
     cluster.healAll();
     const healedAt = performance.now();
@@ -171,8 +164,7 @@ test('a leader that dies is followed by another one, which copies from and to ot
   };
   await Promise.all([store(seoul[0]!, 'seoul'), store(oregon[0]!, 'oregon')]);
   const last = ['seoul-599', 'oregon-599'];
-  for (const { url } of cluster.nodes)
-    for (const id of last) await untilStatus(200, 'GET', `${url}/ledger/${id}`);
+  for (const { url } of cluster.nodes) for (const id of last) await untilStatus(200, 'GET', `${url}/ledger/${id}`);
   // A link writes its checkpoint some seconds after a batch.
   await untilSaved(cluster.nodes);
 
@@ -183,8 +175,7 @@ test('a leader that dies is followed by another one, which copies from and to ot
   await untilStatus(201, 'PUT', `${next.url}/ledger/after-the-leader`, { by: next.name });
   await untilStatus(201, 'PUT', `${oregon[0]!.url}/ledger/meanwhile`, {});
   for (const node of cluster.nodes.filter((one) => one !== dead))
-    for (const id of ['after-the-leader', 'meanwhile'])
-      await untilStatus(200, 'GET', `${node.url}/ledger/${id}`);
+    for (const id of ['after-the-leader', 'meanwhile']) await untilStatus(200, 'GET', `${node.url}/ledger/${id}`);
   const links = await untilSaved(cluster.nodes.filter((one) => one !== dead));
   await dead.start();
   const begun = links.filter(({ started_on }) => started_on >= Math.floor(killedAt / 1_000));

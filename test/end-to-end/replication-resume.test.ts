@@ -60,10 +60,7 @@ async function changesAfter(node: TestNode, sequence: string): Promise<number> {
 }
 
 test('Replication: the target is killed (SIGKILL) halfway, and resumes from its checkpoint; then the source is', async () => {
-  const [source, target] = await Promise.all([
-    harness.startNode({ name: 'a' }),
-    harness.startNode({ name: 'b' }),
-  ]);
+  const [source, target] = await Promise.all([harness.startNode({ name: 'a' }), harness.startNode({ name: 'b' })]);
   await fill(source);
   await ask(target, 'PUT', '/_replicator/pull', {
     source: `${source.url}/source`,

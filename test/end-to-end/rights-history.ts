@@ -26,10 +26,7 @@ const without = <Value>(all: Readonly<Record<string, Value>>, name: string) =>
   Object.fromEntries(Object.entries(all).filter(([each]) => each !== name));
 const ending = ({ invitations }: Rights, ends: (right: Right) => boolean) =>
   Object.fromEntries(
-    Object.entries(invitations).map(([secret, { right, uses }]) => [
-      secret,
-      { right, uses: ends(right) ? 0 : uses },
-    ]),
+    Object.entries(invitations).map(([secret, { right, uses }]) => [secret, { right, uses: ends(right) ? 0 : uses }]),
   );
 
 function after(state: Rights, change: Change): readonly [status: number, state: Rights] {
@@ -50,10 +47,7 @@ function after(state: Rights, change: Change): readonly [status: number, state: 
   return [201, known ? state : { people, invitations: having(change.right, change.uses) }];
 }
 
-function afterSetting(
-  state: Rights,
-  { by, name, right }: Change & { kind: 'set' },
-): ReturnType<typeof after> {
+function afterSetting(state: Rights, { by, name, right }: Change & { kind: 'set' }): ReturnType<typeof after> {
   const before = state.people[name] ?? 'none';
   const isLowered = isAtLeast(before, right);
   if (state.people[by] !== 'manage' && !(by === name && isLowered)) return [403, state];

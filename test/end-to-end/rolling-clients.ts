@@ -66,10 +66,7 @@ interface ClientOptions {
   readonly ca: Buffer | undefined;
 }
 
-async function runClient(
-  nodes: readonly TestNode[],
-  { ca, first, notes, strategy }: ClientOptions,
-): Promise<void> {
+async function runClient(nodes: readonly TestNode[], { ca, first, notes, strategy }: ClientOptions): Promise<void> {
   const settings = { keepAlive: true, maxSockets: 1 };
   const agents = { http: new Agent(settings), https: new HttpsAgent({ ...settings, ca }) };
   let at = first;
@@ -82,8 +79,7 @@ async function runClient(
       if (answer instanceof Error || answer.isClosing) at += 1;
       const tookMs = Math.round(performance.now() - startedAt);
       if (answer instanceof Error) {
-        if (!('code' in answer && answer.code === 'ECONNREFUSED'))
-          notes.broken.push(`${what}: ${answer.message}`);
+        if (!('code' in answer && answer.code === 'ECONNREFUSED')) notes.broken.push(`${what}: ${answer.message}`);
         if (attempt < 2 * nodes.length) continue;
         notes.failed.push(`${what}: ${answer.message}`);
       } else if (answer.status >= 300 && !(answer.status === 404 && strategy === 'multi-leader')) {
@@ -114,19 +110,15 @@ function send(agents: Agents, method: string, url: string, body: string | undefi
     const headers = body === undefined ? {} : { 'content-type': 'application/json' };
     const isTls = url.startsWith('https:');
     const agent = isTls ? agents.https : agents.http;
-    const asked = (isTls ? requestHttps : request)(
-      url,
-      { agent, method, headers },
-      (reply: IncomingMessage) => {
-        const chunks: Buffer[] = [];
-        reply.on('data', (chunk: Buffer) => chunks.push(chunk));
-        reply.on('error', reject);
-        reply.on('end', () => {
-          const text = Buffer.concat(chunks).toString().trim();
-          resolve({ status: reply.statusCode ?? 0, text, isClosing: reply.headers.connection === 'close' });
-        });
-      },
-    );
+    const asked = (isTls ? requestHttps : request)(url, { agent, method, headers }, (reply: IncomingMessage) => {
+      const chunks: Buffer[] = [];
+      reply.on('data', (chunk: Buffer) => chunks.push(chunk));
+      reply.on('error', reject);
+      reply.on('end', () => {
+        const text = Buffer.concat(chunks).toString().trim();
+        resolve({ status: reply.statusCode ?? 0, text, isClosing: reply.headers.connection === 'close' });
+      });
+    });
     asked.on('error', reject);
     asked.end(body);
   });

@@ -20,8 +20,7 @@ test(
     const nodes = await harness.startCluster(3);
     for (const strategy of strategies) await createDatabase(nodes, strategy, `strategy=${strategy}`);
     const clients = startRollingClients(nodes);
-    const answered = (count: number) =>
-      waitUntil(`${count} requests are answered`, () => clients.answered() >= count);
+    const answered = (count: number) => waitUntil(`${count} requests are answered`, () => clients.answered() >= count);
     await answered(100);
     for (let round = 0; round < rounds; round += 1) {
       for (const node of nodes) {

@@ -90,9 +90,7 @@ async function write({ acknowledged, database, node }: Writer, number: number): 
 
 /** One writer for each database at each node. A writer stays with its node, also while that is down. */
 function startWriters(nodes: readonly TestNode[]) {
-  const writers = nodes.flatMap((node) =>
-    strategies.map((database): Writer => ({ node, database, acknowledged: [] })),
-  );
+  const writers = nodes.flatMap((node) => strategies.map((database): Writer => ({ node, database, acknowledged: [] })));
   let isStopped = false;
   const running = writers.map(async (writer) => {
     for (let number = 0; !isStopped; number += 1) {
@@ -124,12 +122,10 @@ function acknowledgedIn(writers: readonly Writer[], database: string): readonly 
 async function expectNothingLost(nodes: readonly TestNode[], writers: readonly Writer[], step: string) {
   const checks = strategies.map(async (database) => {
     const revisions: Record<string, string[]> = {};
-    for (const { id, rev } of acknowledgedIn(writers, database))
-      revisions[id] = [...(revisions[id] ?? []), rev];
+    for (const { id, rev } of acknowledgedIn(writers, database)) revisions[id] = [...(revisions[id] ?? []), rev];
     for (const { name, url } of nodes) {
       const lacking = async () =>
-        (await untilStatus(200, 'POST', `${url}/${database}/_revs_diff?consistency=eventual`, revisions))
-          .json;
+        (await untilStatus(200, 'POST', `${url}/${database}/_revs_diff?consistency=eventual`, revisions)).json;
       const message = `the revisions of ${database} that ${name} lacks ${step}`;
       await expect.poll(lacking, { message, timeout: catchUpMsMax, interval: 200 }).toEqual({});
     }
@@ -182,8 +178,7 @@ async function expectNoMemberLost(nodes: readonly TestNode[], writers: readonly 
   for (const strategy of mergingStrategies) {
     const sidesAt = async ({ url }: TestNode) => {
       const read = async (query: string) =>
-        (await untilStatus(200, 'GET', `${url}/merged-${strategy}/members?consistency=eventual&${query}`))
-          .json;
+        (await untilStatus(200, 'GET', `${url}/merged-${strategy}/members?consistency=eventual&${query}`)).json;
       const { _conflicts = [], ...winner } = await read('conflicts=true');
       return [winner, ...(await Promise.all((_conflicts as string[]).map((rev) => read(`rev=${rev}`))))];
     };

@@ -63,47 +63,40 @@ for (const [name, runtime] of Object.entries(runtimes)) {
       expect((await ask('GET', `${first.url}/posts`))?.json.doc_count).toBe(6);
     });
 
-    test.each(strategies)(
-      'every node of a %s database has exactly the bytes that were sent',
-      async (database) => {
-        const files = [1, 16_000, 300_000, 3_000_000].flatMap((size) => {
-          const bytes = randomBytes(size);
-          const chunk = Buffer.concat([
-            Buffer.from(`${size.toString(16)}\r\n`),
+    test.each(strategies)('every node of a %s database has exactly the bytes that were sent', async (database) => {
+      const files = [1, 16_000, 300_000, 3_000_000].flatMap((size) => {
+        const bytes = randomBytes(size);
+        const chunk = Buffer.concat([Buffer.from(`${size.toString(16)}\r\n`), bytes, Buffer.from('\r\n0\r\n\r\n')]);
+        return [
+          {
             bytes,
-            Buffer.from('\r\n0\r\n\r\n'),
-          ]);
-          return [
-            {
-              bytes,
-              path: `/${database}/plain-${size}/file`,
-              header: `Content-Length: ${size}`,
-              body: bytes,
-            },
-            {
-              bytes,
-              path: `/${database}/chunked-${size}/file`,
-              header: 'Transfer-Encoding: chunked',
-              body: chunk,
-            },
-          ];
-        });
-        // Two of the three nodes pass a write on to the leader.
-        for (const [at, { body, header, path }] of files.entries()) {
-          const socket = await connectTo(nodes[at % nodes.length]!.port);
-          socket.write(rawRequest('PUT', path, [header], body));
-          expect(await readReply(socket)).toMatchObject({ status: 201 });
-          socket.destroy();
+            path: `/${database}/plain-${size}/file`,
+            header: `Content-Length: ${size}`,
+            body: bytes,
+          },
+          {
+            bytes,
+            path: `/${database}/chunked-${size}/file`,
+            header: 'Transfer-Encoding: chunked',
+            body: chunk,
+          },
+        ];
+      });
+      // Two of the three nodes pass a write on to the leader.
+      for (const [at, { body, header, path }] of files.entries()) {
+        const socket = await connectTo(nodes[at % nodes.length]!.port);
+        socket.write(rawRequest('PUT', path, [header], body));
+        expect(await readReply(socket)).toMatchObject({ status: 201 });
+        socket.destroy();
+      }
+      for (const { url } of nodes) {
+        for (const { bytes, path } of files) {
+          await untilStatus(200, 'GET', `${url}${path.replace('/file', '')}`);
+          const stored = Buffer.from(await (await fetch(`${url}${path}`)).arrayBuffer());
+          expect(stored.equals(bytes), `${path} at ${url}`).toBe(true);
         }
-        for (const { url } of nodes) {
-          for (const { bytes, path } of files) {
-            await untilStatus(200, 'GET', `${url}${path.replace('/file', '')}`);
-            const stored = Buffer.from(await (await fetch(`${url}${path}`)).arrayBuffer());
-            expect(stored.equals(bytes), `${path} at ${url}`).toBe(true);
-          }
-        }
-      },
-    );
+      }
+    });
 
     test('an edit over a WebSocket reaches a feed and a view at another node', async () => {
       await createDatabase(nodes, 'pages', 'strategy=multi-leader');

@@ -104,8 +104,7 @@ test('two devices push and pull everything, change each other’s documents and 
   const many = Array.from({ length: 70 }, (_, n) => ({ id: `note-${n}`, text: 'first', stars: n }));
   await phone.bulkInsert(many);
   const errors: unknown[] = [];
-  for (const state of [sync(phone, url), sync(tablet, url)])
-    state.error$.subscribe((each) => errors.push(each));
+  for (const state of [sync(phone, url), sync(tablet, url)]) state.error$.subscribe((each) => errors.push(each));
   await have(
     [tablet],
     many.map(({ id, text, stars }) => `${id}: ${text} ${stars}`),

@@ -57,10 +57,7 @@ describe('one node', () => {
   test('takes a free port when asked for port 0', async () => {
     const data = await harness.temporaryDirectory();
     const { child, stdout, exited } = harness.run(['serve', '--listen', '127.0.0.1:0', '--data', data]);
-    const url = await waitUntil(
-      'it is ready',
-      () => /ready at (http:\/\/127\.0\.0\.1:\d+)\n/.exec(stdout())?.[1],
-    );
+    const url = await waitUntil('it is ready', () => /ready at (http:\/\/127\.0\.0\.1:\d+)\n/.exec(stdout())?.[1]);
     expect(await statusOf(`${url}/_up`)).toBe(200);
     child.kill('SIGINT');
     expect(await exited).toBe(0);
@@ -100,10 +97,7 @@ describe('a mistake', () => {
     [['serv'], 'did you mean serve?'],
     [['serve', '--lisen', '127.0.0.1:0'], 'did you mean --listen?'],
     [['serve', '--listen', '0.0.0.0:0'], '--admin USER:PASSWORD'],
-    [
-      ['serve', '--listen', '127.0.0.1:0', '--peers', 'n1=http://127.0.0.1:0,n2=http://0.0.0.0:0'],
-      '--secret-file',
-    ],
+    [['serve', '--listen', '127.0.0.1:0', '--peers', 'n1=http://127.0.0.1:0,n2=http://0.0.0.0:0'], '--secret-file'],
     [['serve', '--listen', '127.0.0.1:0', '--config', 'absent.json'], 'Cannot read the config file'],
   ])('in %j ends with 2 and one line that helps', async (argv, help) => {
     const { code, text, cwd } = await fails(argv);
@@ -137,15 +131,7 @@ describe('a mistake', () => {
     const inUse = await fails(['serve', '--listen', '127.0.0.1:0', '--data', node.dataDirectory]);
     expect(inUse).toMatchObject({ code: 1, text: expect.stringContaining('in use') });
     await node.stop();
-    const foreign = await fails([
-      'serve',
-      '--node',
-      'n9',
-      '--listen',
-      '127.0.0.1:0',
-      '--data',
-      node.dataDirectory,
-    ]);
+    const foreign = await fails(['serve', '--node', 'n9', '--listen', '127.0.0.1:0', '--data', node.dataDirectory]);
     expect(foreign).toMatchObject({
       code: 2,
       text: expect.stringContaining('belongs to the node n1, not to n9'),

@@ -18,8 +18,7 @@ const harness = openHarness();
 let cluster: CuttableCluster;
 
 const loginOf = (who: string) => ({
-  authorization:
-    who === 'root' ? `Basic ${btoa('root:word')}` : `Bearer ${tokenFor(who.slice('auth:'.length))}`,
+  authorization: who === 'root' ? `Basic ${btoa('root:word')}` : `Bearer ${tokenFor(who.slice('auth:'.length))}`,
 });
 
 function as(who: string, { url }: TestNode, line: string, body?: object): Promise<Reply | undefined> {
@@ -35,8 +34,7 @@ function until(statuses: readonly number[], ...request: Parameters<typeof as>): 
   });
 }
 
-const viewOf = async (node: TestNode) =>
-  (await as('root', node, 'GET /_cluster'))?.json as LeaderView | undefined;
+const viewOf = async (node: TestNode) => (await as('root', node, 'GET /_cluster'))?.json as LeaderView | undefined;
 
 async function create(maker: string, strategy: string): Promise<string> {
   const db = databaseName(strategy, maker);
@@ -128,12 +126,7 @@ test('a region that is cut off lets a removed person go on until the cut ends, e
 const secretsOf = (round: number) => ['one', 'two', 'three', 'four'].map((word) => `${word}-${round}`);
 const allSecrets = Array.from({ length: rounds }, (_, round) => secretsOf(round)).flat();
 
-function drawChange(
-  random: SeededRandom,
-  names: readonly string[],
-  { people }: Rights,
-  round: number,
-): Change {
+function drawChange(random: SeededRandom, names: readonly string[], { people }: Rights, round: number): Change {
   const managers = names.filter((name) => people[name] === 'manage');
   const [anybody, secret] = [random.pick(names), random.pick(secretsOf(round))];
   const by = random.chance(0.8) ? random.pick(managers) : anybody;
@@ -221,8 +214,7 @@ test(
         }
       }
     }
-    for (const { start, steps } of databases)
-      expect(isExplained(start, steps), JSON.stringify(steps)).toBe(true);
+    for (const { start, steps } of databases) expect(isExplained(start, steps), JSON.stringify(steps)).toBe(true);
     const all = databases.flatMap(({ steps }) => steps);
     expect(all.some((step) => 'seen' in step && Object.keys(step.seen.people).length > 1)).toBe(true);
   },

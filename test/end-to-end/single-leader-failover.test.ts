@@ -9,24 +9,9 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { openHarness, type TestNode } from './harness.ts';
-import {
-  awayMs,
-  befall,
-  checkRound,
-  type Fault,
-  kill,
-  moreWrites,
-  testLeaderFault,
-} from './leader-faults.ts';
+import { awayMs, befall, checkRound, type Fault, kill, moreWrites, testLeaderFault } from './leader-faults.ts';
 import { type SettableClocks, settableClocks } from './settable-clock.ts';
-import {
-  agreedLeader,
-  ask,
-  createDatabase,
-  createLedger,
-  regionViewOf,
-  untilStatus,
-} from './single-leader-cluster.ts';
+import { agreedLeader, ask, createDatabase, createLedger, regionViewOf, untilStatus } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';
 
 const harness = openHarness();

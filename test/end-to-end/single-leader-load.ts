@@ -81,12 +81,7 @@ interface Seen {
   readonly rev: string | undefined;
 }
 
-async function read(
-  node: TestNode,
-  client: string,
-  document: string,
-  notes: Notes,
-): Promise<Seen | undefined> {
+async function read(node: TestNode, client: string, document: string, notes: Notes): Promise<Seen | undefined> {
   const invokedAt = nowMicroseconds();
   const reply = await ask('GET', `${node.url}/ledger/${document}`);
   const seen = seenIn(reply);
@@ -116,13 +111,7 @@ function seenIn(reply: Reply | undefined): Seen | undefined {
   return { value: Number(reply.json.value), rev: String(reply.json._rev) };
 }
 
-async function write(
-  node: TestNode,
-  client: string,
-  document: string,
-  seen: Seen,
-  notes: Notes,
-): Promise<void> {
+async function write(node: TestNode, client: string, document: string, seen: Seen, notes: Notes): Promise<void> {
   notes.values += 1;
   const value = notes.values;
   const invokedAt = nowMicroseconds();
@@ -158,9 +147,7 @@ async function probe(nodes: readonly TestNode[], notes: Notes): Promise<void> {
   const asked: Promise<void>[] = [];
   for (let number = 0; !notes.isStopped; number += 1) {
     const node = nodes[number % nodes.length]!;
-    asked.push(
-      write(node, 'probe', `${notes.prefix}-probe-${number}`, { value: absent, rev: undefined }, notes),
-    );
+    asked.push(write(node, 'probe', `${notes.prefix}-probe-${number}`, { value: absent, rev: undefined }, notes));
     await pause(probeEveryMs);
   }
   await Promise.all(asked);

@@ -5,15 +5,7 @@ import { checkLinearizability } from '../../simulation/checkers/linearizability.
 import { closedUrl, freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
-import {
-  agreedLeader,
-  ask,
-  changesOf,
-  createLedger,
-  missingOn,
-  untilStatus,
-  viewOf,
-} from './single-leader-cluster.ts';
+import { agreedLeader, ask, changesOf, createLedger, missingOn, untilStatus, viewOf } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';
 
 const harness = openHarness();
@@ -72,10 +64,7 @@ test('a node joins a running cluster, becomes a voter, and takes the place of th
   expect(early.json.checks).toMatchObject({ membership: expect.stringContaining('"tercet node add"') });
   const authorization = `Basic ${Buffer.from('ann:key').toString('base64')}`;
   const unknown = await ask('GET', `${joined.url}/_session`, undefined, { authorization });
-  expect([unknown?.status, unknown?.json.reason]).toEqual([
-    503,
-    expect.stringMatching(/no part in its cluster yet/),
-  ]);
+  expect([unknown?.status, unknown?.json.reason]).toEqual([503, expect.stringMatching(/no part in its cluster yet/)]);
   const added = await untilTold(/n4 is a learner already/, follower, 'add', `n4=${joined.url}`);
   expect(added.text).toContain('n4 is a learner');
   const kinds = founders.map(({ name }) => `${name} voter`);
@@ -159,10 +148,7 @@ test('one node grows into a cluster, and says what is wrong with what it is aske
   expect(await refusal('n3', stranger.url)).toEqual([503, expect.stringContaining('This cluster is')]);
   expect(await refusal('n1', first.url)).toEqual([409, 'n1 is a voter already.']);
   // An address of this machine, but not one that only this machine can reach.
-  expect(await refusal('n4', `http://0.0.0.0:${second.port}`)).toEqual([
-    412,
-    expect.stringContaining('--secret-file'),
-  ]);
+  expect(await refusal('n4', `http://0.0.0.0:${second.port}`)).toEqual([412, expect.stringContaining('--secret-file')]);
   expect(await refusal('n4', 'ftp://n4')).toEqual([400, expect.stringContaining('is no URL of a node')]);
   const last = await tercetNode(first, 'remove', 'n1');
   expect([last.code, last.text]).toEqual([1, expect.stringMatching(/^tercet: [^\n]*last voter[^\n]*\n$/)]);

@@ -5,15 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { checkLinearizability } from '../../simulation/checkers/linearizability.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
-import {
-  agreedLeader,
-  ask,
-  branchesOn,
-  changesOf,
-  createLedger,
-  missingOn,
-  viewOf,
-} from './single-leader-cluster.ts';
+import { agreedLeader, ask, branchesOn, changesOf, createLedger, missingOn, viewOf } from './single-leader-cluster.ts';
 import { startLoad } from './single-leader-load.ts';
 
 const idCount = Number(process.env.TERCET_ROUNDS ?? 2) >= 10 ? 1_000 : 200;
@@ -33,11 +25,7 @@ async function startLedger(): Promise<TestNode[]> {
  * All nodes are asked at once to write the document, each with its own value; gives the one revision that came of it.
  * Undefined when the leader changed meanwhile, as on a starved machine: then one of the answers is that nobody knows.
  */
-async function race(
-  nodes: readonly TestNode[],
-  id: string,
-  rev: string | undefined,
-): Promise<string | undefined> {
+async function race(nodes: readonly TestNode[], id: string, rev: string | undefined): Promise<string | undefined> {
   const replies = await Promise.all(
     nodes.map(({ name, url }) => ask('PUT', `${url}/ledger/${id}`, { by: name, ...(rev && { _rev: rev }) })),
   );
@@ -121,15 +109,10 @@ test('a follower whose disk was lost comes back as somebody else, catches up, an
   await rm(wiped.dataDirectory, { recursive: true });
   written.push(await write('while it was away'));
   await wiped.start();
-  const [after] = await waitUntil(
-    `the new disk of ${wiped.name} is a voter, and the old one is out`,
-    async () => {
-      const members = await memberNamed(leader, wiped.name);
-      return (
-        members?.length === 1 && members[0]?.id !== before?.id && members[0]?.kind === 'voter' && members
-      );
-    },
-  );
+  const [after] = await waitUntil(`the new disk of ${wiped.name} is a voter, and the old one is out`, async () => {
+    const members = await memberNamed(leader, wiped.name);
+    return members?.length === 1 && members[0]?.id !== before?.id && members[0]?.kind === 'voter' && members;
+  });
   expect(after!.id).not.toBe(before!.id);
   expect(await missingOn(wiped, written)).toEqual({});
 

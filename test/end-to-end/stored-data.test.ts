@@ -82,13 +82,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
     const start = (name: string, at: number) =>
       harness.startNode({
         ...{ name, peers, port: ports[at]!, dataDirectory: join(directory, name) },
-        flags: [
-          '--cluster',
-          'promises',
-          '--admin',
-          'admin:secret',
-          ...(regions ? ['--region', regions[at]!] : []),
-        ],
+        flags: ['--cluster', 'promises', '--admin', 'admin:secret', ...(regions ? ['--region', regions[at]!] : [])],
         environment: { TERCET_SECRET: 'promises-secret-held-out' },
       });
     nodes.push(...(await Promise.all(names.map(start))));
@@ -150,10 +144,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
       const query = { selector: { text: { $gt: '8' } }, fields: ['_id'], sort: ['text'], limit: 200 };
       for (const node of nodes) {
         const { docs } = await shown<{ docs: { _id: string }[] }>(node, `/${name}/_find`, query);
-        const { rows } = await shown<{ rows: unknown }>(
-          node,
-          `/${name}/_design/sums/_view/tens?group_level=1`,
-        );
+        const { rows } = await shown<{ rows: unknown }>(node, `/${name}/_design/sums/_view/tens?group_level=1`);
         const { total } = await shown<{ total: number }>(node, `/${name}/_conflicts`);
         expect(picture.sinceRegions![name]).toMatchObject({
           found: docs.map(({ _id }) => _id),
@@ -212,10 +203,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
       for (const node of nodes) {
         const contentOf = async (name: string) => {
           const { replication } = await shown<{ replication: { strategy: string } }>(node, `/${name}`);
-          const { rows } = await shown<{ rows: { doc: object }[] }>(
-            node,
-            `/${name}/_all_docs?include_docs=true`,
-          );
+          const { rows } = await shown<{ rows: { doc: object }[] }>(node, `/${name}/_all_docs?include_docs=true`);
           return [replication.strategy, rows.map(({ doc }) => doc)];
         };
         const readerWrites = () =>

@@ -105,8 +105,7 @@ async function rxdb(url: string, hear: Hear): Promise<Follower> {
 function device(url: string, hear: Hear, isOnline = () => true): Follower {
   const opened = openDevice(url, {
     storage: memoryStorage(),
-    fetch: (...given) =>
-      isOnline() ? overhearing(hear)(...given) : Promise.reject(new TypeError('no network')),
+    fetch: (...given) => (isOnline() ? overhearing(hear)(...given) : Promise.reject(new TypeError('no network'))),
   });
   const notes = opened.database('notes');
   return {
@@ -153,8 +152,7 @@ test('clients go on by themselves: none skips a change, or is sent its first doc
   const traveller = device(n2.url, hearing('traveller'), () => isOnline);
   const editors = [n1, n3].map(({ url }) => openEditor(url, 'notes', 'page'));
   onTestFinished(async () => {
-    for (const each of [...followers.map(([, follower]) => follower), traveller, ...editors])
-      await each.close();
+    for (const each of [...followers.map(([, follower]) => follower), traveller, ...editors]) await each.close();
   });
   const allHave = async (wanted: readonly string[], among = followers) => {
     for (const [name, { has }] of among)

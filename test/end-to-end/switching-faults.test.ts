@@ -43,13 +43,8 @@ const everyCase = strategyNames.flatMap((from) =>
       ),
     ),
 );
-const sample = [
-  'multi-leader single-leader kills leader closed',
-  'leaderless multi-leader kills follower succeeded',
-];
-const cases = everyCase.filter(
-  (each) => process.env.TERCET_FAULTS === 'all' || sample.includes(each.join(' ')),
-);
+const sample = ['multi-leader single-leader kills leader closed', 'leaderless multi-leader kills follower succeeded'];
+const cases = everyCase.filter((each) => process.env.TERCET_FAULTS === 'all' || sample.includes(each.join(' ')));
 
 /** The node chooses the ids, so a write that is made twice leaves its text in two documents. */
 function startWriter(node: TestNode, name: string) {
@@ -88,10 +83,7 @@ function slowWrite({ url }: TestNode, name: string): () => void {
 }
 
 async function stateAt({ url }: TestNode, name: string): Promise<string | undefined> {
-  const tasks = (await untilStatus(200, 'GET', `${url}/_active_tasks`)).json as unknown as Record<
-    string,
-    string
-  >[];
+  const tasks = (await untilStatus(200, 'GET', `${url}/_active_tasks`)).json as unknown as Record<string, string>[];
   return tasks.find(({ database, type }) => type === 'switch' && database === name)?.state;
 }
 
@@ -103,11 +95,7 @@ async function untilState(node: TestNode, name: string, wanted: string): Promise
 }
 
 async function textsAt({ url }: TestNode, name: string): Promise<readonly string[]> {
-  const { json } = await untilStatus(
-    200,
-    'GET',
-    `${url}/${name}/_changes?include_docs=true&consistency=eventual`,
-  );
+  const { json } = await untilStatus(200, 'GET', `${url}/${name}/_changes?include_docs=true&consistency=eventual`);
   return (json.results as { doc: { text: string } }[]).map(({ doc }) => doc.text).sort();
 }
 
@@ -125,8 +113,7 @@ test.for(cases)(
     const victim = role === 'leader' ? leader : nodes.find((node) => node !== leader)!;
 
     if (state === 'closed') onTestFinished(slowWrite(leader, name));
-    const { id } = (await untilStatus(202, 'PUT', `${leader.url}/${name}/_replication`, { strategy: to }))
-      .json;
+    const { id } = (await untilStatus(202, 'PUT', `${leader.url}/${name}/_replication`, { strategy: to })).json;
     await untilState(victim, name, state);
     if (fault === 'kills') await victim.kill();
     else cluster.isolate(victim);
@@ -144,9 +131,7 @@ test.for(cases)(
     await Promise.all(writers.map(({ goesOn, stop }) => goesOn().then(stop)));
     const expectEachOnce = async () => {
       const [texts = [], ...copies] = await Promise.all(nodes.map((node) => textsAt(node, name)));
-      expect(
-        writers.flatMap(({ acknowledged }) => acknowledged).filter((text) => !texts.includes(text)),
-      ).toEqual([]);
+      expect(writers.flatMap(({ acknowledged }) => acknowledged).filter((text) => !texts.includes(text))).toEqual([]);
       expect(texts).toEqual([...new Set(texts)]);
       for (const copy of copies) expect(copy).toEqual(texts);
     };

@@ -36,8 +36,7 @@ type Scheme = 'http' | 'https';
 /** The same list for all nodes. */
 async function places(): Promise<(scheme: Scheme) => Readonly<Record<string, string>>> {
   const ports = await freePorts(names.length);
-  return (scheme) =>
-    Object.fromEntries(names.map((name, index) => [name, `${scheme}://127.0.0.1:${ports[index]}`]));
+  return (scheme) => Object.fromEntries(names.map((name, index) => [name, `${scheme}://127.0.0.1:${ports[index]}`]));
 }
 
 function tlsFlags(name: string, ca = authority.ca): readonly string[] {
@@ -144,9 +143,7 @@ test('a node that does not trust the authority of its peers says so', async () =
     });
   const [, n2] = await Promise.all([start('n1', authority.ca), start('n2', stranger.ca)]);
   await waitUntil('the log names the cause', () =>
-    n2
-      .output()
-      .includes(`No TLS with ${peers.n1}: its certificate comes from an authority that is not trusted`),
+    n2.output().includes(`No TLS with ${peers.n1}: its certificate comes from an authority that is not trusted`),
   );
   const status = harness.run(['status', '--url', n2.url]);
   expect(await status.exited).toBe(1);
@@ -161,8 +158,7 @@ test('nodes change from HTTP to HTTPS one after the other, and no request fails'
   );
   for (const strategy of strategies) await createDatabase(nodes, strategy, `strategy=${strategy}`);
   const clients = startRollingClients(nodes, readFileSync(authority.ca));
-  const answered = (count: number) =>
-    waitUntil(`${count} requests are answered`, () => clients.answered() >= count);
+  const answered = (count: number) => waitUntil(`${count} requests are answered`, () => clients.answered() >= count);
   const ask = fetchTrusting(authority.ca);
   const restartAll = async (scheme: Scheme, more: readonly string[]) => {
     for (const [index, name] of names.entries()) {

@@ -77,10 +77,7 @@ test('tercet status says what the console says, from the founding to a lost majo
   await leader.kill();
   await says(second, 'minority', english.multiLeaderWrites(second.name));
   const status = harness.run(['status', '--url', second.url]);
-  expect([await status.exited, status.stdout()]).toEqual([
-    1,
-    expect.stringMatching(/^No majority in reach: /),
-  ]);
+  expect([await status.exited, status.stdout()]).toEqual([1, expect.stringMatching(/^No majority in reach: /)]);
 });
 
 slow('lost disks, one and most, and the forced leader', async () => {
@@ -149,10 +146,7 @@ slow('a node that waits to be added, a witness that is left alone, and a removed
   });
   await says(witness, 'well');
   const dryRun = harness.run(['node', 'remove', third.name, '--dry-run', '--url', second.url]);
-  expect([await dryRun.exited, dryRun.output()]).toEqual([
-    0,
-    expect.stringContaining('Voters afterwards: 3'),
-  ]);
+  expect([await dryRun.exited, dryRun.output()]).toEqual([0, expect.stringContaining('Voters afterwards: 3')]);
   await untilStatus(200, 'DELETE', `${leader.url}/_cluster/nodes/${third.name}`);
   await says(third, 'removed');
   await Promise.all([leader.kill(), second.kill()]);
@@ -162,11 +156,7 @@ slow('a node that waits to be added, a witness that is left alone, and a removed
 slow('a region that is silent, and one without a majority', async () => {
   const start = await starter();
   const inRegion = (name: string, region: string) => start(name, { flags: ['--region', region] });
-  const [n1, n2, n3] = await Promise.all([
-    inRegion('n1', 'seoul'),
-    inRegion('n2', 'seoul'),
-    inRegion('n3', 'oregon'),
-  ]);
+  const [n1, n2, n3] = await Promise.all([inRegion('n1', 'seoul'), inRegion('n2', 'seoul'), inRegion('n3', 'oregon')]);
   await expect.poll(() => regionViewOf(n2)).toMatchObject({ nodes: [{ kind: 'voter' }, { kind: 'voter' }] });
   await prepared([n1, n2, n3]);
   await n3.kill();

@@ -22,8 +22,7 @@ export async function launchChromiumEngine({ directory, isPrivate, quotaBytes }:
       type: (text) => page.keyboard.type(text),
       async goto(url) {
         const { origin } = new URL(url);
-        if (quotaBytes)
-          await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: quotaBytes });
+        if (quotaBytes) await session.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: quotaBytes });
         await page.goto(url);
       },
       reload: () => page.reload(),

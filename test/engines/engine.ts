@@ -43,8 +43,7 @@ export function scripted(run: (script: string) => Promise<string>): Pick<Tab, 'e
     return value;
   }
   async function type(text: string): Promise<void> {
-    for (const letter of text)
-      await evaluate(`document.execCommand('insertText', false, ${JSON.stringify(letter)})`);
+    for (const letter of text) await evaluate(`document.execCommand('insertText', false, ${JSON.stringify(letter)})`);
   }
   return { evaluate, type };
 }

@@ -70,8 +70,8 @@ export async function launchFirefox(profile: Profile): Promise<Engine> {
   await once(socket, 'open');
 
   async function send<Result>(method: string, params: object): Promise<Result> {
-    const { error, message, result } = await browser.ask<{ error?: string; message: string; result: Result }>(
-      (id) => socket.send(JSON.stringify({ id, method, params })),
+    const { error, message, result } = await browser.ask<{ error?: string; message: string; result: Result }>((id) =>
+      socket.send(JSON.stringify({ id, method, params })),
     );
     if (error) throw new Error(`${method}: ${error}: ${message}`);
     return result;

@@ -14,19 +14,14 @@ export async function* inChunks(file: string | Uint8Array, lengths: readonly num
 }
 
 /** Everything that reading a file gives. `said` has the remarks, and the fault that ended the reading. */
-export async function read(
-  file: string | Uint8Array,
-  options: ReadOptions = {},
-  lengths?: readonly number[],
-) {
+export async function read(file: string | Uint8Array, options: ReadOptions = {}, lengths?: readonly number[]) {
   const found = {
     documents: [] as string[],
     bodies: [] as unknown[],
     lines: [] as number[],
     said: [] as string[],
   };
-  const say = (what: string, option: string | undefined) =>
-    found.said.push(option ? `${what} [${option}]` : what);
+  const say = (what: string, option: string | undefined) => found.said.push(option ? `${what} [${option}]` : what);
   try {
     for await (const row of (await readFile(inChunks(file, lengths), options, nodePlatform)).rows) {
       if (row.kind === 'document') {

@@ -92,10 +92,10 @@ it('gives the same documents after an export and an import of JSON', () => {
 });
 
 it('gives the documents of one run after any breaks and another run', () => {
-  const rows = fc.array(
-    fc.record({ _id: fc.constantFrom('a', 'b', 'c'), n: fc.nat(2) }, { requiredKeys: ['n'] }),
-    { minLength: 1, maxLength: 12 },
-  );
+  const rows = fc.array(fc.record({ _id: fc.constantFrom('a', 'b', 'c'), n: fc.nat(2) }, { requiredKeys: ['n'] }), {
+    minLength: 1,
+    maxLength: 12,
+  });
   const breaks = fc.array(
     fc.record({ after: fc.nat(6), hasArrived: fc.boolean(), batchRowsMax: fc.integer({ min: 1, max: 5 }) }),
     { minLength: 1, maxLength: 3 },
@@ -112,9 +112,7 @@ it('gives the documents of one run after any breaks and another run', () => {
           if (hasArrived) await (await post(path, json)).text();
           throw cut;
         };
-        await imported(breaking, linesOf(all), { batchRowsMax, overwrite }).catch((error) =>
-          expect(error).toBe(cut),
-        );
+        await imported(breaking, linesOf(all), { batchRowsMax, overwrite }).catch((error) => expect(error).toBe(cut));
       }
       await imported(post, linesOf(all), { overwrite });
       // Of rows with one id, the first one stays.
@@ -158,11 +156,8 @@ it('names each row that the node refuses, and writes the others', async () => {
   const post = await database([{ _id: '_design/rules', validate_doc_update }]);
   // With the request around it, the node cannot read this one at all.
   const deep = `{"_id":"deep","a":${'['.repeat(999)}${']'.repeat(999)}}\n`;
-  const file =
-    linesOf([{ n: 1 }, { _id: 'b', n: -1 }, { _id: 'c', _attachments: 7 }]) + deep + linesOf([{ n: 2 }]);
-  const said = [/^2: .*n is negative/, /^3: .*"c"/, /^4: .*nested/].map((text) =>
-    expect.stringMatching(text),
-  );
+  const file = linesOf([{ n: 1 }, { _id: 'b', n: -1 }, { _id: 'c', _attachments: 7 }]) + deep + linesOf([{ n: 2 }]);
+  const said = [/^2: .*n is negative/, /^3: .*"c"/, /^4: .*nested/].map((text) => expect.stringMatching(text));
   expect(await imported(post, file)).toEqual({ ...none, created: 2, bad: 3, said });
 });
 
@@ -254,9 +249,7 @@ it.each<[string, ReadOptions, unknown]>([
 
 it('exports all that a selector finds, and fails when the answer breaks off', async () => {
   const post = await database(Array.from({ length: 60 }, (_, n) => ({ n })));
-  expect(JSON.parse(await exported(post, { format: 'json', selector: { n: { $gte: 10 } } }))).toHaveLength(
-    50,
-  );
+  expect(JSON.parse(await exported(post, { format: 'json', selector: { n: { $gte: 10 } } }))).toHaveLength(50);
   const cut: Post = async (path, json) => new Response((await (await post(path, json)).text()).slice(0, -4));
   await expect(exported(cut, { format: 'json' })).rejects.toThrow('cannot be read to its end');
 });

@@ -61,9 +61,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
         const cell = (value: unknown) => {
           const local = typeof value === 'number' && isLocal;
           const text = local ? value.toLocaleString(delimiter === ',' ? 'en' : 'de') : String(value);
-          return quotesAll || /["\n]/.test(text) || text.includes(delimiter)
-            ? `"${text.replaceAll('"', '""')}"`
-            : text;
+          return quotesAll || /["\n]/.test(text) || text.includes(delimiter) ? `"${text.replaceAll('"', '""')}"` : text;
         };
         const lineOf = (values: unknown[]) => values.map(cell).join(delimiter) + (isPadded ? delimiter : '');
         const above = title === '' ? [] : [isPadded ? lineOf([title, '', '', '']) : title, ''];
@@ -107,10 +105,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
     ));
 
   it('for any strings in an array, however they are escaped', () => {
-    const unit = fc.oneof(
-      fc.integer({ min: 0, max: 0xffff }),
-      fc.constantFrom(0xd83d, 0xde00, 0xfeff, 0x22, 0x5c),
-    );
+    const unit = fc.oneof(fc.integer({ min: 0, max: 0xffff }), fc.constantFrom(0xd83d, 0xde00, 0xfeff, 0x22, 0x5c));
     const strings = fc.array(
       fc.array(unit).map((units) => String.fromCharCode(...units)),
       { minLength: 1 },
@@ -147,13 +142,7 @@ const stub = '{"_id":"a","_rev":"1-a","_attachments":{"x":{"stub":true}}}';
 it.each<[string, string | Uint8Array, ReadOptions, readonly object[], ...RegExp[]]>([
   ['zeros in one cell', 'zip\n10115\n01234', {}, [{ zip: '10115' }, { zip: '01234' }]],
   ['a column named as text', 'zip\n10115', { text: ['zip'] }, [{ zip: '10115' }]],
-  [
-    'versions',
-    'v\n1.10\n1.1\n1.20',
-    {},
-    [{ v: 1.1 }, { v: 1.1 }, { v: 1.2 }],
-    /^note 3: .*"v".*"1.10".*\[text/,
-  ],
+  ['versions', 'v\n1.10\n1.1\n1.20', {}, [{ v: 1.1 }, { v: 1.1 }, { v: 1.2 }], /^note 3: .*"v".*"1.10".*\[text/],
   [
     'prices and measures',
     'a,b\n1.10,1.0\n2,2.25',
@@ -232,20 +221,8 @@ it.each<[string, string | Uint8Array, ReadOptions, readonly object[], ...RegExp[
   ['nothing', '\n', {}, [], /^note 1: The file has no rows/],
   ['bad lines', '{"a":NaN}\n7\n{"a":1}', {}, [{ a: 1 }], /^bad 1: column 6: NaN/, /^bad 2: .*no JSON object/],
   ['a bad item', '[\n{"a":1,\n},\n{"a":2}]', {}, [{ a: 2 }], /^bad 2: column 7: nothing follows this comma/],
-  [
-    'a broken array',
-    '[{"a":1},\n{\n"a":None}]',
-    {},
-    [{ a: 1 }],
-    /^fault: .*line 2: line 3, column 5: JSON writes/,
-  ],
-  [
-    'an array without its end',
-    '[{"a":1},\n{"a":2}',
-    {},
-    [{ a: 1 }, { a: 2 }],
-    /^fault: The JSON is incomplete/,
-  ],
+  ['a broken array', '[{"a":1},\n{\n"a":None}]', {}, [{ a: 1 }], /^fault: .*line 2: line 3, column 5: JSON writes/],
+  ['an array without its end', '[{"a":1},\n{"a":2}', {}, [{ a: 1 }, { a: 2 }], /^fault: The JSON is incomplete/],
   ['JSON below a comment', '// people\n[\n  {"a":1}\n]', {}, [], /^fault: The JSON is broken/],
   ['rows with a member docs', '{"docs":[{}]}\n{"docs":[]}', {}, [{ docs: [{}] }, { docs: [] }]],
   ['a list in an object', '{"data":[{"a":1}]}', {}, [{ data: [{ a: 1 }] }], /^note 1: .*"data".*\[list/],
@@ -349,8 +326,7 @@ it('names a repeated id among those that it remembers, and says where it stops r
 });
 
 it('gives a row of CSV the same id whatever types its columns get', async () => {
-  const firstId = async (file: string, options = {}) =>
-    JSON.parse((await read(file, options)).documents[0]!)._id;
+  const firstId = async (file: string, options = {}) => JSON.parse((await read(file, options)).documents[0]!)._id;
   const id = await firstId('zip,ok\n10115,TRUE');
   expect(await firstId('zip,ok\n10115,TRUE', { text: ['zip'] })).toBe(id);
   expect(await firstId('zip,ok\n10115,TRUE\n01234,perhaps')).toBe(id);

@@ -20,14 +20,10 @@ describe('simulation of devices', () => {
     ['single-leader', 'restore-unnoticed'],
     ['multi-leader', 'lag-unnoticed'],
     ['leaderless', 'lag-unnoticed'],
-  ])(
-    'catches a phone that says `synced` wrongly in a %s database, with the planted bug %s',
-    (strategy, name) => {
-      const isCaught = (seed: number) =>
-        run(seed, name).failure?.violations.some(({ checker }) => checker === 'synced');
-      expect(seeds(300).some((seed) => strategyOfSeed(seed) === strategy && isCaught(seed))).toBe(true);
-    },
-  );
+  ])('catches a phone that says `synced` wrongly in a %s database, with the planted bug %s', (strategy, name) => {
+    const isCaught = (seed: number) => run(seed, name).failure?.violations.some(({ checker }) => checker === 'synced');
+    expect(seeds(300).some((seed) => strategyOfSeed(seed) === strategy && isCaught(seed))).toBe(true);
+  });
 
   it.each(Object.entries(deviceBugs))('catches the planted bug %s', (name, bug) => {
     expectCaught({ ...bug, seedsMax: 100 }, (seed) =>

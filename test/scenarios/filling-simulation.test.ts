@@ -21,9 +21,7 @@ describe('simulation of nodes that are emptied, join and move while databases ar
   it('keeps every promise', () => {
     for (const seed of seeds) {
       const command = { seed, seconds, profile: fillingProfile, nodes: nodesOfSeed(seed), canary: undefined };
-      expect(
-        renderFailure({ result: runSeed(seed), command, commit: 'this', traceLines: 30 }),
-      ).toBeUndefined();
+      expect(renderFailure({ result: runSeed(seed), command, commit: 'this', traceLines: 30 })).toBeUndefined();
     }
   });
 

@@ -84,9 +84,7 @@ function writesTo(random: SeededRandom, database: () => Database) {
     },
     merge: () => {
       const { id, live, winner } = some();
-      return database().edit([
-        { ...edit(id, someBody(random), winner), ...(live.length > 1 && { sides: live }) },
-      ]);
+      return database().edit([{ ...edit(id, someBody(random), winner), ...(live.length > 1 && { sides: live }) }]);
     },
     purge: () => {
       const { id, live } = some();

@@ -138,8 +138,7 @@ describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
   it.each([1, 11])(
     'equal a plain scan in ten seeds from %i on',
     async (first) => {
-      for (let seed = first; seed < first + 10; seed += 1)
-        expect(await differenceIn(seed, open)).toBeUndefined();
+      for (let seed = first; seed < first + 10; seed += 1) expect(await differenceIn(seed, open)).toBeUndefined();
     },
     60_000,
   );
@@ -154,11 +153,7 @@ function saying(change: (seen: IndexedPlace, database: Database) => IndexedPlace
   };
 }
 
-function replacing<Part extends object, Name extends keyof Part>(
-  part: Part,
-  replaced: Name,
-  by: Part[Name],
-): Part {
+function replacing<Part extends object, Name extends keyof Part>(part: Part, replaced: Name, by: Part[Name]): Part {
   return new Proxy(part, {
     get(target, name) {
       if (name === replaced) return by;
@@ -185,8 +180,7 @@ describe('a planted bug is caught within ten seeds', () => {
   it.each(bugs)(
     '$name',
     async ({ bug, open }) => {
-      for (let seed = 1; seed <= 10; seed += 1)
-        if ((await differenceIn(seed, open, bug)) !== undefined) return;
+      for (let seed = 1; seed <= 10; seed += 1) if ((await differenceIn(seed, open, bug)) !== undefined) return;
       expect.unreachable('no seed found a difference');
     },
     60_000,

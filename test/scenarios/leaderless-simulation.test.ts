@@ -1,10 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import {
-  leaderlessBugs,
-  noLeaderlessCanary,
-  type PlantedLeaderlessBug,
-} from '../../simulation/leaderless/canaries.ts';
+import { leaderlessBugs, noLeaderlessCanary, type PlantedLeaderlessBug } from '../../simulation/leaderless/canaries.ts';
 import { leaderlessProfileNamed, leaderlessProfileNames } from '../../simulation/leaderless/profiles.ts';
 import { type LeaderlessRunResult, runLeaderless } from '../../simulation/leaderless/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
@@ -20,10 +16,7 @@ interface Chosen {
   readonly profile: string;
 }
 
-function runChosen(
-  { seed, nodes, seconds, profile }: Chosen,
-  bug?: PlantedLeaderlessBug,
-): LeaderlessRunResult {
+function runChosen({ seed, nodes, seconds, profile }: Chosen, bug?: PlantedLeaderlessBug): LeaderlessRunResult {
   const found = leaderlessProfileNamed(profile);
   if (found === undefined) throw new Error(`no profile ${profile}`);
   return runLeaderless({ seed, nodes, seconds, profile: found, canary: bug?.canary ?? noLeaderlessCanary });
@@ -52,9 +45,7 @@ describe('simulation without a leader', () => {
     (profile) => expectToHold(profile, 1, 4),
   );
 
-  const lines = readFileSync(new URL('../../simulation/leaderless/seeds.txt', import.meta.url), 'utf8').split(
-    '\n',
-  );
+  const lines = readFileSync(new URL('../../simulation/leaderless/seeds.txt', import.meta.url), 'utf8').split('\n');
   const kept = lines.flatMap((line) => {
     const match = /^(\d+) ([35]) (\d+) (\S+) +# (.+)$/.exec(line);
     if (match === null) return [];
@@ -79,21 +70,15 @@ describe('simulation without a leader', () => {
       runChosen({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'leaderless' }),
     );
     const kinds = new Set(results.flatMap(({ records }) => records.map(({ answer }) => answer.kind)));
-    expect([...kinds]).toEqual(
-      expect.arrayContaining(['met', 'partial', 'conflict', 'answered', 'unreached']),
-    );
-    const happened = new Set(
-      results.flatMap(({ world }) => world.trace.last(20_000).map(({ what }) => what)),
-    );
+    expect([...kinds]).toEqual(expect.arrayContaining(['met', 'partial', 'conflict', 'answered', 'unreached']));
+    const happened = new Set(results.flatMap(({ world }) => world.trace.last(20_000).map(({ what }) => what)));
     expect([...happened]).toEqual(expect.arrayContaining(['wiped', 'forgot', 'round', 'crashed']));
   });
 });
 
 it('owners are destroyed, replaced by others that are filled, and taken in again where they were not dead', () => {
   const events = [1, 2, 4, 6].flatMap((seed) =>
-    runChosen({ seed, nodes: 3, seconds: secondsShort, profile: 'leaderless-replace' }).world.trace.last(
-      20_000,
-    ),
+    runChosen({ seed, nodes: 3, seconds: secondsShort, profile: 'leaderless-replace' }).world.trace.last(20_000),
   );
   const happened = new Set(events.map(({ what }) => what));
   const all = ['destroyed', 'removed', 'replaced', 'takes everything', 'is whole', 'taken in again'];

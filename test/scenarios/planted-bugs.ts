@@ -17,6 +17,5 @@ export function expectCaught(
 ): void {
   const caughtBy = Array.from({ length: seedsMax }, (_, at) => seedFirst + at).find(isCaught);
   expect(caughtBy, `${explanation}: not caught by ${seedsMax} seeds from ${seedFirst} on`).toBeDefined();
-  if (caughtBy !== seedFirst)
-    console.info(`Set seedFirst to ${caughtBy} for the planted bug "${explanation}".`);
+  if (caughtBy !== seedFirst) console.info(`Set seedFirst to ${caughtBy} for the planted bug "${explanation}".`);
 }

@@ -34,9 +34,7 @@ describe('simulation with a leader in each region', () => {
     }
   });
 
-  const lines = readFileSync(new URL('../../simulation/regions/seeds.txt', import.meta.url), 'utf8').split(
-    '\n',
-  );
+  const lines = readFileSync(new URL('../../simulation/regions/seeds.txt', import.meta.url), 'utf8').split('\n');
   const kept = lines.flatMap((line) => {
     const [, seed, profile = '', cause = ''] = /^(\d+) (\S+) +# (.+)$/.exec(line) ?? [];
     return seed === undefined ? [] : [{ seed: Number(seed), profile, cause }];

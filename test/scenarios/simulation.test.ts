@@ -17,16 +17,11 @@ describe('simulation: three and five nodes under every fault', () => {
     }
   });
 
-  it.each(['refill', 'regrow', 'grow', 'replace'])(
-    'keeps its majority through changes of members: %s',
-    (profile) => {
-      for (const seed of [1, 2]) {
-        expect(
-          failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile }),
-        ).toBeUndefined();
-      }
-    },
-  );
+  it.each(['refill', 'regrow', 'grow', 'replace'])('keeps its majority through changes of members: %s', (profile) => {
+    for (const seed of [1, 2]) {
+      expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsDefault, profile })).toBeUndefined();
+    }
+  });
 
   it.each([1, 2, 3, 4, 5, 6])('keeps transactions whole and in one order: seed %i', (seed) => {
     expect(
@@ -34,14 +29,9 @@ describe('simulation: three and five nodes under every fault', () => {
     ).toBeUndefined();
   });
 
-  it.each([1, 2, 3, 4])(
-    'keeps every promise at rest, with held commits and false alarms: seed %i',
-    (seed) => {
-      expect(
-        failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'pacing' }),
-      ).toBeUndefined();
-    },
-  );
+  it.each([1, 2, 3, 4])('keeps every promise at rest, with held commits and false alarms: seed %i', (seed) => {
+    expect(failureOf({ seed, nodes: nodesOfSeed(seed), seconds: secondsShort, profile: 'pacing' })).toBeUndefined();
+  });
 });
 
 describe('simulation: one seed is one run', () => {

@@ -22,9 +22,7 @@ describe('simulation of the stream between leaders', () => {
 
   it.each(Object.entries(streamBugs))('catches the planted bug %s', (name, bug) => {
     expectCaught({ ...bug, seedsMax: 30 }, (seed) =>
-      run(seed, 'ring', streamBugNamed(name)).failure?.violations.some(
-        ({ checker }) => checker === bug.checker,
-      ),
+      run(seed, 'ring', streamBugNamed(name)).failure?.violations.some(({ checker }) => checker === bug.checker),
     );
   });
 });

@@ -26,12 +26,9 @@ const firstSeeds: Readonly<Partial<Record<SwitchingBug, number>>> = {
 };
 
 describe('simulation of a database that changes its strategy', () => {
-  it.each([...switchingProfiles.keys()])(
-    'loses no write, skips no change and keeps the pause under %s',
-    (profile) => {
-      for (const seed of [1, 2, 4]) expect(run(profile, seed).failure, `seed ${seed}`).toBeUndefined();
-    },
-  );
+  it.each([...switchingProfiles.keys()])('loses no write, skips no change and keeps the pause under %s', (profile) => {
+    for (const seed of [1, 2, 4]) expect(run(profile, seed).failure, `seed ${seed}`).toBeUndefined();
+  });
 
   it('has the same events in the same order when a seed is run again', () => {
     expect(run('switching', 2).world.trace.fingerprint()).toBe(run('switching', 2).world.trace.fingerprint());

@@ -68,8 +68,7 @@ export function createDisk(held?: Held): TestDisk {
   const uuid = held?.uuid ?? randomUUID();
   const applied = new Map<number, string>(held?.applied);
   let index = held?.index ?? 0;
-  if (held !== undefined)
-    void store.commit(held.pairs.map(({ key, value }) => ({ kind: 'put', key, value })));
+  if (held !== undefined) void store.commit(held.pairs.map(({ key, value }) => ({ kind: 'put', key, value })));
   return {
     uuid,
     store,
@@ -234,9 +233,7 @@ function textOf({ data }: CommittedEntry): string {
 }
 
 export function startMembers(...names: readonly string[]): Promise<TestMember[]> {
-  return Promise.all(
-    names.map((name) => startMember({ name, peers: names.filter((peer) => peer !== name) })),
-  );
+  return Promise.all(names.map((name) => startMember({ name, peers: names.filter((peer) => peer !== name) })));
 }
 
 /** Closes a member and starts it again, with the same disk or with a new one. */

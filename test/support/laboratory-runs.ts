@@ -6,10 +6,7 @@ import type { Run } from '../../simulation/laboratory/run.ts';
 import type { Action } from '../../simulation/laboratory/setup.ts';
 
 /** `TERCET_LAB_SEEDS=300` searches further. */
-export const seeds = Array.from(
-  { length: Number(process.env.TERCET_LAB_SEEDS ?? 10) },
-  (_, index) => index + 1,
-);
+export const seeds = Array.from({ length: Number(process.env.TERCET_LAB_SEEDS ?? 10) }, (_, index) => index + 1);
 
 export const isWide = seeds.length > 10;
 

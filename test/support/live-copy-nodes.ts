@@ -58,12 +58,9 @@ export async function liveNode(
 
 type Fate = 'answered' | 'question_lost' | 'answer_lost';
 
-export const anyFates = fc.array(
-  fc.constantFrom<Fate>('answered', 'answered', 'question_lost', 'answer_lost'),
-  {
-    maxLength: 40,
-  },
-);
+export const anyFates = fc.array(fc.constantFrom<Fate>('answered', 'answered', 'question_lost', 'answer_lost'), {
+  maxLength: 40,
+});
 
 /** The context of a reader. The first requests have these fates, and later ones are answered. */
 export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fates: readonly Fate[] = []) {
@@ -74,13 +71,10 @@ export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fate
     await nextTurn();
     const inbox = await inboxOf(peer);
     try {
-      const answer =
-        fate === 'question_lost' ? undefined : await inbox.onRequest('reader', kind, bytes, false);
+      const answer = fate === 'question_lost' ? undefined : await inbox.onRequest('reader', kind, bytes, false);
       if (answer !== undefined && fate === 'answered') return answer;
     } catch (error) {
-      throw error instanceof PeerRefusal
-        ? new PeerRequestError('refused', 'not_delivered', error.message)
-        : error;
+      throw error instanceof PeerRefusal ? new PeerRequestError('refused', 'not_delivered', error.message) : error;
     }
     throw new PeerRequestError('link_lost', 'unknown', 'the line was cut');
   };
@@ -94,18 +88,7 @@ export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fate
   };
 }
 
-const kinds = [
-  'edit',
-  'edit',
-  'many',
-  'delete',
-  'branch',
-  'attach',
-  'local',
-  'purge',
-  'forget',
-  'compact',
-] as const;
+const kinds = ['edit', 'edit', 'many', 'delete', 'branch', 'attach', 'local', 'purge', 'forget', 'compact'] as const;
 
 export interface RandomWrite {
   readonly kind: (typeof kinds)[number];

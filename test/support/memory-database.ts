@@ -48,12 +48,7 @@ export async function openTestDatabases(
 }
 
 /** Databases that are not open yet. */
-export function testDatabases(
-  store: Store,
-  clock = systemClock,
-  node = 'n1',
-  judge = judgeAtOnce,
-): Databases {
+export function testDatabases(store: Store, clock = systemClock, node = 'n1', judge = judgeAtOnce): Databases {
   return new Databases({
     judge,
     store,
@@ -107,8 +102,7 @@ export function leaderlessReplication(resolver: LeaderlessSettings['resolver'] =
 }
 
 export function bodyOf(value: object): Uint8Array {
-  return parseDocument(value, { depthMax: 32, documentIdBytesMax: 7_168, attachmentNameBytesMax: 1_024 })
-    .body;
+  return parseDocument(value, { depthMax: 32, documentIdBytesMax: 7_168, attachmentNameBytesMax: 1_024 }).body;
 }
 
 export function edit(id: string, value: object, base?: string, deleted = false): DocumentEdit {

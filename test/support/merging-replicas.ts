@@ -10,12 +10,7 @@ import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { Runs } from '../../src/document/merge/edit-marks.ts';
 import { type Content, documentOf, membersOf } from '../../src/document/merge/marks.ts';
 import { mergeLeaves } from '../../src/document/merge/merge-leaves.ts';
-import {
-  type History,
-  marksOfBrought,
-  marksOfOwn,
-  outlinedMarks,
-} from '../../src/document/merge/traced-marks.ts';
+import { type History, marksOfBrought, marksOfOwn, outlinedMarks } from '../../src/document/merge/traced-marks.ts';
 import { digest128 as digest } from '../../src/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */
@@ -80,9 +75,7 @@ export class Replica implements History {
   pull(from: Replica, withMarks = this.#keepsMarks && from.#keepsMarks): this {
     for (const { deleted, derivedFrom, revision } of treeLeaves(from.graph, digest)) {
       if (nodeOf(this.graph, revision) !== undefined && !hasDerivedForm(revision)) continue;
-      const path = derivedFrom
-        ? pathOfDerived(from.graph, revision, derivedFrom)
-        : pathOf(from.graph, revision);
+      const path = derivedFrom ? pathOfDerived(from.graph, revision, derivedFrom) : pathOf(from.graph, revision);
       this.graph = addPath(this.graph, path, { deleted, stored: true }, digest).graph;
       this.#contents.set(revision, from.contentOf(revision) ?? contentOf({}));
       if (hasDerivedForm(revision)) continue;
@@ -106,8 +99,7 @@ export class Replica implements History {
         }));
       const result = mergeLeaves({ rule: 'merge', leaves, history: this });
       if (result.kind === 'ended')
-        for (const side of result.revisions)
-          this.#add(derivedTombstone(side, digest), [side], true, contentOf({}));
+        for (const side of result.revisions) this.#add(derivedTombstone(side, digest), [side], true, contentOf({}));
       else if (result.kind === 'merged')
         for (const made of [result.revision, ...(result.further ?? [])]) {
           this.#add(made.revision, made.parents, made.deleted, made);
@@ -124,8 +116,7 @@ export class Replica implements History {
 
   compact({ keepsOutlines = this.#keepsMarks } = {}): this {
     const old = [...this.#contents.keys()].filter((revision) => !isLeaf(this.graph, revision));
-    for (const revision of old)
-      this.#marks.set(revision, keepsOutlines ? outlinedMarks(this, revision) : undefined);
+    for (const revision of old) this.#marks.set(revision, keepsOutlines ? outlinedMarks(this, revision) : undefined);
     for (const revision of old) this.#contents.delete(revision);
     this.graph = markUnstored(this.graph, () => false);
     return this;

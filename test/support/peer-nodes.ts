@@ -13,11 +13,7 @@ import { peerProofs, provePeer } from '../../src/access/peer-proof.ts';
 import type { PeerProver } from '../../src/peers/peer-handshake.ts';
 import type { PeerLimits } from '../../src/peers/peer-limits.ts';
 import type { LinkState } from '../../src/peers/peer-link.ts';
-import {
-  createPeerTransport,
-  type PeerTransport,
-  type PeerTransportOptions,
-} from '../../src/peers/peer-transport.ts';
+import { createPeerTransport, type PeerTransport, type PeerTransportOptions } from '../../src/peers/peer-transport.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 
@@ -129,9 +125,7 @@ export async function untilUp(from: TestNode, to: TestNode): Promise<void> {
 }
 
 /** Two nodes with links in both directions. */
-export async function startPair(
-  options: { readonly n1?: TestNodeOptions; readonly n2?: TestNodeOptions } = {},
-) {
+export async function startPair(options: { readonly n1?: TestNodeOptions; readonly n2?: TestNodeOptions } = {}) {
   const [n1, n2] = [await startNode('n1', options.n1), await startNode('n2', options.n2)];
   link(n1, n2);
   await untilUp(n1, n2);

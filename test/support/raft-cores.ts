@@ -5,22 +5,9 @@
 
 import { assert } from '../../src/errors/errors.ts';
 import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
-import type {
-  Entry,
-  LogIndex,
-  LogPosition,
-  Member,
-  MemberKind,
-  StatePoint,
-} from '../../src/log/group/raft/entry.ts';
+import type { Entry, LogIndex, LogPosition, Member, MemberKind, StatePoint } from '../../src/log/group/raft/entry.ts';
 import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
-import type {
-  DurableState,
-  LogWrite,
-  RaftEffect,
-  RaftEvent,
-  RaftNotice,
-} from '../../src/log/group/raft/events.ts';
+import type { DurableState, LogWrite, RaftEffect, RaftEvent, RaftNotice } from '../../src/log/group/raft/events.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
 import { checkInvariants, createRaft, freshState, statePoint, step } from '../../src/log/group/raft/raft.ts';
 import type { Raft, RaftOptions } from '../../src/log/group/raft/state.ts';
@@ -61,9 +48,7 @@ function seededRandom(seed: number): () => number {
 /** The content of a disk after a write. */
 function written(disk: DurableState, write: LogWrite): DurableState {
   const { hardState, reset, truncateFrom, entries, start } = write;
-  const kept = reset
-    ? []
-    : disk.entries.filter(({ index }) => truncateFrom === undefined || index < truncateFrom);
+  const kept = reset ? [] : disk.entries.filter(({ index }) => truncateFrom === undefined || index < truncateFrom);
   const from = start ?? disk.start;
   return {
     hardState: hardState ?? disk.hardState,
@@ -281,9 +266,7 @@ export function fetchState(group: TestGroup, replica: Replica, source: Replica):
 }
 
 export function leaderOf(group: TestGroup): Replica | undefined {
-  const leaders = [...group.replicas.values()].filter(
-    ({ raft, isUp }) => isUp && raft.role.kind === 'leader',
-  );
+  const leaders = [...group.replicas.values()].filter(({ raft, isUp }) => isUp && raft.role.kind === 'leader');
   return leaders.sort((left, right) => right.raft.term - left.raft.term)[0];
 }
 
@@ -357,9 +340,7 @@ export function noticesOf<Kind extends RaftNotice['kind']>(
   replica: Replica,
   kind: Kind,
 ): Extract<RaftNotice, { kind: Kind }>[] {
-  return replica.notices.filter(
-    (notice): notice is Extract<RaftNotice, { kind: Kind }> => notice.kind === kind,
-  );
+  return replica.notices.filter((notice): notice is Extract<RaftNotice, { kind: Kind }> => notice.kind === kind);
 }
 
 /** A message as a peer would send it in its term. */

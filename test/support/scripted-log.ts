@@ -9,13 +9,7 @@ import { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { Catalog, type CatalogContext } from '../../src/log/catalog/catalog.ts';
-import type {
-  CommittedEntry,
-  Group,
-  GroupStatus,
-  MemberStatus,
-  ProposalResult,
-} from '../../src/log/group/group.ts';
+import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult } from '../../src/log/group/group.ts';
 import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
 import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
 import type { GroupStanding } from '../../src/log/group/status.ts';
@@ -90,9 +84,7 @@ export class TestLog {
       inbox: new Inbox('n1'),
       log: console,
     });
-    await databases.open(
-      (...routed) => singleLeader.routeWrites(...routed) ?? cluster.routeWrites(...routed),
-    );
+    await databases.open((...routed) => singleLeader.routeWrites(...routed) ?? cluster.routeWrites(...routed));
     const replica = replicaOver(store, databases);
     this.#leader = replica;
     return { ...replica, cluster };
@@ -209,13 +201,7 @@ const voters = ['n1#00000001', 'n2#00000002', 'n3#00000003'].map((id) => {
 
 const membership: Pick<
   Group,
-  | 'transferLeadership'
-  | 'promote'
-  | 'forcePromotion'
-  | 'survey'
-  | 'addMember'
-  | 'promoteLearner'
-  | 'removeMember'
+  'transferLeadership' | 'promote' | 'forcePromotion' | 'survey' | 'addMember' | 'promoteLearner' | 'removeMember'
 > = {
   survey: async () => [],
   transferLeadership: async () => 'done',

@@ -112,8 +112,7 @@ export async function startClusterNode(
     learned: [],
   });
   const databases = testDatabases(store);
-  const complain = (fields: object, message: string) =>
-    complaints.push(`${message} ${String(Object.values(fields))}`);
+  const complain = (fields: object, message: string) => complaints.push(`${message} ${String(Object.values(fields))}`);
   const { close, cluster } = await openBareCluster({
     clock: systemClock,
     random: systemRandom,

@@ -4,16 +4,8 @@ import type { Databases } from '../../src/database/databases.ts';
 import type { Group, StateNeed } from '../../src/log/group/group.ts';
 import { asIndex, asTerm, type Epoch, type StatePoint } from '../../src/log/group/raft/entry.ts';
 import { arrangeCluster } from '../../src/log/state-transfer/arrangement.ts';
-import {
-  clusterStateMessage,
-  type OpenedState,
-  type StateRequest,
-} from '../../src/log/state-transfer/codec.ts';
-import {
-  StateSource,
-  type StateSourceSettings,
-  stateSourceDefaults,
-} from '../../src/log/state-transfer/source.ts';
+import { clusterStateMessage, type OpenedState, type StateRequest } from '../../src/log/state-transfer/codec.ts';
+import { StateSource, type StateSourceSettings, stateSourceDefaults } from '../../src/log/state-transfer/source.ts';
 import { StateTarget } from '../../src/log/state-transfer/target.ts';
 import { joined } from '../../src/peers/peer-frames.ts';
 import { noPeers } from '../../src/peers/peer-transport.ts';
@@ -94,8 +86,7 @@ export async function transfer(options: TransferOptions): Promise<Transferred> {
         await before?.(request);
         const answer = await source.serve('n2', request);
         done.answerBytes.push(answer.length);
-        if (request.op === 'open')
-          done.opened.push(JSON.parse(Buffer.from(answer).toString()) as OpenedState);
+        if (request.op === 'open') done.opened.push(JSON.parse(Buffer.from(answer).toString()) as OpenedState);
         return answer;
       },
     },

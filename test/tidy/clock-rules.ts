@@ -76,8 +76,7 @@ const exceptions: readonly Exception[] = [
 ];
 
 /** Code in src/ that no node runs. */
-const outsideOfNodes =
-  /^src\/((admin|backup|cli|client|dev|device|files)\/|testing\.ts|overview\/short-moment\.ts)/;
+const outsideOfNodes = /^src\/((admin|backup|cli|client|dev|device|files)\/|testing\.ts|overview\/short-moment\.ts)/;
 
 const names: ReadonlySet<string> = new Set(['setTimeout', 'setInterval', 'performance', 'systemClock']);
 const members = /^(Date\.now|AbortSignal\.timeout|process\.(hrtime|uptime)|scheduler\.wait|Atomics\.wait)$/;
@@ -97,8 +96,7 @@ function realTimeIn({ node, parent }: SyntaxNode): string | undefined {
       if (node.property.type !== 'Identifier') return undefined;
       const { name } = node.property;
       // `socket.setTimeout(0)` ends a timer.
-      if (names.has(name))
-        return parent?.type === 'CallExpression' && isZero(parent.arguments[0]) ? undefined : name;
+      if (names.has(name)) return parent?.type === 'CallExpression' && isZero(parent.arguments[0]) ? undefined : name;
       const whole = node.object.type === 'Identifier' ? `${node.object.name}.${name}` : '';
       return members.test(whole) ? whole : undefined;
     }
@@ -109,9 +107,7 @@ function realTimeIn({ node, parent }: SyntaxNode): string | undefined {
     }
     case 'Property': {
       const name = node.key.type === 'Identifier' ? node.key.name : '';
-      return parent?.type === 'ObjectExpression' && options.test(name) && !isZero(node.value)
-        ? name
-        : undefined;
+      return parent?.type === 'ObjectExpression' && options.test(name) && !isZero(node.value) ? name : undefined;
     }
     default:
       return undefined;
@@ -133,10 +129,7 @@ export const oneClock: Rule = {
     example('src/http/feeds/feed.ts', 'setTimeout(end, timeoutMs);'),
     example('src/http/feeds/feed.ts', 'globalThis.setInterval(beat, heartbeatMs);'),
     example('src/http/feeds/feed.ts', "import { setTimeout as sleep } from 'node:timers/promises';"),
-    example(
-      'src/http/feeds/feed.ts',
-      "import { systemClock as clock } from '../../runtime/system-clock.ts';",
-    ),
+    example('src/http/feeds/feed.ts', "import { systemClock as clock } from '../../runtime/system-clock.ts';"),
     example('src/http/feeds/feed.ts', 'socket.setTimeout(idleMs);'),
     example('src/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
     example('src/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
@@ -146,14 +139,8 @@ export const oneClock: Rule = {
     example('src/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
   ],
   allowed: [
-    example(
-      'src/http/feeds/feed.ts',
-      'clock.after(timeoutMs, end); use(new Date(clock.now()), Date.parse(text));',
-    ),
-    example(
-      'src/http/feeds/feed.ts',
-      'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });',
-    ),
+    example('src/http/feeds/feed.ts', 'clock.after(timeoutMs, end); use(new Date(clock.now()), Date.parse(text));'),
+    example('src/http/feeds/feed.ts', 'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });'),
     example('src/runtime/time-slices.ts', 'const now = performance.now();'),
     example('src/client/waiting.ts', 'setTimeout(wake, waitMs);'),
     example('src/http/app.test.ts', 'const app = createApp({ clock: systemClock });'),
@@ -168,8 +155,6 @@ export function unusedExceptions(files: readonly SourceFile[], table = exception
     .flatMap(({ uses }) => Object.entries(uses))
     .flatMap(([path, allowed]) => {
       const used = files.filter((file) => file.path === path).flatMap(usesIn);
-      return allowed
-        .filter((use) => !used.some(({ message }) => message === use))
-        .map((use) => `${path}: ${use}`);
+      return allowed.filter((use) => !used.some(({ message }) => message === use)).map((use) => `${path}: ${use}`);
     });
 }

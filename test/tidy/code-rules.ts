@@ -106,16 +106,13 @@ function isSentence(node: Node | undefined): boolean {
 }
 
 function readsWords({ node }: SyntaxNode): boolean {
-  if (node.type === 'SwitchStatement')
-    return node.cases.some(({ test }) => isWordsOf(node.discriminant, test));
+  if (node.type === 'SwitchStatement') return node.cases.some(({ test }) => isWordsOf(node.discriminant, test));
   if (node.type === 'BinaryExpression' && /^[!=]==?$/.test(node.operator))
     return isWordsOf(node.left, node.right) || isWordsOf(node.right, node.left);
   if (node.type !== 'CallExpression' || node.callee.type !== 'MemberExpression') return false;
   const { object, property } = node.callee;
   const method = property.type === 'Identifier' ? property.name : '';
-  return /^(test|exec)$/.test(method)
-    ? isSentence(node.arguments[0])
-    : searches.test(method) && isSentence(object);
+  return /^(test|exec)$/.test(method) ? isSentence(node.arguments[0]) : searches.test(method) && isSentence(object);
 }
 
 /** Cores have members named `reason` whose values are codes, such as `'overloaded'`. */
@@ -184,10 +181,7 @@ export const honestTests: Rule = {
     example('src/http/app.test.ts', "it('answers', (context) => context.skip());"),
   ],
   allowed: [
-    example(
-      'src/http/app.test.ts',
-      "// skip: needs a file system that can be filled\nit.skip('answers', () => {});",
-    ),
+    example('src/http/app.test.ts', "// skip: needs a file system that can be filled\nit.skip('answers', () => {});"),
     example('src/http/app.ts', 'cursor.skip();'),
     example('src/http/app.test.ts', "it('answers', (context) => context.skip('needs root'));"),
   ],

@@ -47,8 +47,6 @@ export interface Violation {
 /** Every place in the files that breaks a rule. */
 export function findViolations(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) =>
-    rules.flatMap((rule) =>
-      rule.find(file).map((finding) => ({ rule: rule.name, path: file.path, ...finding })),
-    ),
+    rules.flatMap((rule) => rule.find(file).map((finding) => ({ rule: rule.name, path: file.path, ...finding }))),
   );
 }

@@ -34,10 +34,7 @@ export const importDirection: Rule = {
     example('src/store/keys.ts', "import type { Database } from '../database/database.ts';"),
     example('src/database/apply.ts', "export { app } from '../http/app.ts';"),
     example('src/leaderless/core/hints.ts', "import { vote } from '../../group/raft/raft.ts';"),
-    example(
-      'src/multi-leader/core/ends.ts',
-      "type Place = import('../../leaderless/core/placement.ts').Place;",
-    ),
+    example('src/multi-leader/core/ends.ts', "type Place = import('../../leaderless/core/placement.ts').Place;"),
     example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
     example('src/config/config.ts', "import { serve } from '../cli/serve.ts';"),
     example('src/document/winner.ts', "import type { Services } from '../services/services.ts';"),

@@ -6,13 +6,7 @@
 export const everywhere: readonly string[] = ['errors', 'config'];
 
 /** Files that wire the parts together, and folders made of such files: they may import everything. */
-export const wiring: readonly string[] = [
-  'src/main.ts',
-  'src/node.ts',
-  'src/testing.ts',
-  'src/wiring/',
-  'src/cli/',
-];
+export const wiring: readonly string[] = ['src/main.ts', 'src/node.ts', 'src/testing.ts', 'src/wiring/', 'src/cli/'];
 
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   errors: [],
@@ -26,15 +20,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   runtime: ['document'],
   store: ['runtime'],
   database: ['document', 'replication', 'leaderless/core', 'runtime', 'store'],
-  services: [
-    'replication',
-    'leaderless/core',
-    'overview/core',
-    'traces/core',
-    'runtime',
-    'store',
-    'database',
-  ],
+  services: ['replication', 'leaderless/core', 'overview/core', 'traces/core', 'runtime', 'store', 'database'],
   access: ['document', 'runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
   files: ['document', 'client'],
@@ -121,16 +107,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'query/mango': ['document', 'query'],
   selectors: ['document', 'runtime', 'query', 'query/mango'],
-  'http/feeds': [
-    'document',
-    'runtime',
-    'database',
-    'services',
-    'access',
-    'selectors',
-    'http/input',
-    'http/exchange',
-  ],
+  'http/feeds': ['document', 'runtime', 'database', 'services', 'access', 'selectors', 'http/input', 'http/exchange'],
   'http/request': [
     'replication',
     'runtime',
@@ -191,15 +168,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'http/views',
   ],
   'http/server': ['runtime', 'services', 'peers', 'http/memory', 'http/exchange'],
-  http: [
-    'services',
-    'http/memory',
-    'http/exchange',
-    'http/request',
-    'http/mango',
-    'http/endpoints',
-    'http/server',
-  ],
+  http: ['services', 'http/memory', 'http/exchange', 'http/request', 'http/mango', 'http/endpoints', 'http/server'],
   indexes: ['document', 'runtime', 'database', 'services', 'functions'],
   'indexes/thread': ['document', 'runtime', 'store', 'database', 'services', 'query', 'functions', 'indexes'],
   leaderless: ['document', 'leaderless/core', 'runtime', 'store', 'database', 'services', 'peers', 'cluster'],
@@ -231,16 +200,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'multi-leader/links': ['database', 'multi-leader/stream', 'replicator'],
   'multi-leader': ['database', 'services', 'peers', 'replicator', 'multi-leader/links'],
-  'cluster/wholeness': [
-    'replication',
-    'runtime',
-    'store',
-    'database',
-    'services',
-    'peers',
-    'log/group',
-    'cluster',
-  ],
+  'cluster/wholeness': ['replication', 'runtime', 'store', 'database', 'services', 'peers', 'log/group', 'cluster'],
   'cluster/switching': [
     'replication',
     'runtime',
@@ -283,29 +243,13 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log/catalog',
     'log/writes',
   ],
-  'single-leader': [
-    'database',
-    'services',
-    'peers',
-    'log/writes',
-    'log',
-    'cluster',
-    'single-leader/recovery',
-  ],
+  'single-leader': ['database', 'services', 'peers', 'log/writes', 'log', 'cluster', 'single-leader/recovery'],
   'device/core': ['document'],
   'device/text': ['document', 'client'],
   'device/ports': ['client', 'device/core'],
   'device/storage': ['document', 'client', 'device/core', 'device/ports'],
   'device/sync': ['document', 'client', 'device/core', 'device/ports', 'device/storage'],
-  'device/database': [
-    'document',
-    'query',
-    'client',
-    'device/core',
-    'device/ports',
-    'device/storage',
-    'device/sync',
-  ],
+  'device/database': ['document', 'query', 'client', 'device/core', 'device/ports', 'device/storage', 'device/sync'],
   device: ['client', 'device/core', 'device/ports', 'device/storage', 'device/sync', 'device/database'],
   'multi-leader/gathering': [
     'document',

@@ -36,8 +36,7 @@ export const glossaryWords: Rule = {
   ],
   find: (file) =>
     file.nodes.flatMap(({ node, parent }) => {
-      if (node.type !== 'Identifier' || parent?.type === 'MemberExpression' || parent?.type === 'Property')
-        return [];
+      if (node.type !== 'Identifier' || parent?.type === 'MemberExpression' || parent?.type === 'Property') return [];
       return wordsOf(node.name)
         .filter((word) => glossary.has(word))
         .map((word) => ({
@@ -62,9 +61,7 @@ export const fileNames: Rule = {
     const names = path.split('/').map((part) => part.replace(/(\.test|\.config|\.d)?\.[cm]?[jt]sx?$/, ''));
     return names.flatMap((name) => {
       if (!/^[a-z0-9]+(-[a-z0-9]+)*$/.test(name)) return [{ line: 1, message: `${name} is not kebab-case` }];
-      return /^(utils?|helpers?|misc|common|stuff)$/.test(name)
-        ? [{ line: 1, message: `${name} says nothing` }]
-        : [];
+      return /^(utils?|helpers?|misc|common|stuff)$/.test(name) ? [{ line: 1, message: `${name} says nothing` }] : [];
     });
   },
 };
@@ -76,10 +73,7 @@ export const namedExports: Rule = {
     example('src/http/app.ts', 'export default function app() {}'),
     example('src/http/app.ts', 'const app = 1; export { app as default };'),
   ],
-  allowed: [
-    example('src/http/app.ts', 'export function app() {}'),
-    example('vitest.config.ts', 'export default {};'),
-  ],
+  allowed: [example('src/http/app.ts', 'export function app() {}'), example('vitest.config.ts', 'export default {};')],
   find: (file) =>
     file.exportsDefault && !/(^|\/)vite(st)?\.config\.ts$/.test(file.path)
       ? [{ line: 1, message: 'a default export' }]
@@ -93,9 +87,7 @@ export const noBarrels: Rule = {
     example('src/http/index.ts', "export * from './app.ts';"),
     example('src/http/all.ts', "export { app } from './app.ts';\nexport type { Row } from './rows.ts';"),
   ],
-  allowed: [
-    example('src/node.ts', "export type { Row } from './http/rows.ts';\nexport function openNode() {}"),
-  ],
+  allowed: [example('src/node.ts', "export type { Row } from './http/rows.ts';\nexport function openNode() {}")],
   find: (file) => (file.isBarrel ? [{ line: 1, message: 'a barrel file' }] : []),
 };
 
@@ -109,9 +101,7 @@ export const finishedComments: Rule = {
     example('src/http/app.ts', '// @ts-ignore\nexport const x: number = y;'),
     example('src/http/app.ts', '/* eslint-disable */'),
   ],
-  allowed: [
-    example('src/http/app.ts', "// The todo list of a client may be empty.\nexport const mark = 'TODO';"),
-  ],
+  allowed: [example('src/http/app.ts', "// The todo list of a client may be empty.\nexport const mark = 'TODO';")],
   find: (file) =>
     file.comments.flatMap((comment) => {
       const found = /\b(TODO|FIXME|HACK|XXX)\b|@ts-(ignore|nocheck)|eslint-/.exec(comment.value)?.[0];

@@ -11,28 +11,18 @@ export const checkedMessages: Rule = {
       'src/cluster/departures.ts',
       "import type { Inbox } from '../peers/inbox.ts'; JSON.parse(text) as Question;",
     ),
-    example(
-      'src/log/group/codec.ts',
-      "import { ByteReader } from '../../peers/message-bytes.ts'; use(JSON.parse);",
-    ),
+    example('src/log/group/codec.ts', "import { ByteReader } from '../../peers/message-bytes.ts'; use(JSON.parse);"),
   ],
   allowed: [
-    example(
-      'src/cluster/departures.ts',
-      "import type { Inbox } from '../peers/inbox.ts'; shape.decode(bytes);",
-    ),
+    example('src/cluster/departures.ts', "import type { Inbox } from '../peers/inbox.ts'; shape.decode(bytes);"),
     example('src/cluster/identity.ts', "import type { Store } from '../store/store.ts'; JSON.parse(stored);"),
     example('src/peers/json-shapes.ts', "import { GarbageError } from './peer-frames.ts'; JSON.parse(text);"),
   ],
   find: (file) => {
-    const isProduct =
-      !file.isTest && file.path.startsWith('src/') && file.path !== 'src/peers/json-shapes.ts';
+    const isProduct = !file.isTest && file.path.startsWith('src/') && file.path !== 'src/peers/json-shapes.ts';
     if (!isProduct || !file.imports.some(({ specifier }) => messaging.test(specifier))) return [];
     return file.nodes
-      .filter(
-        ({ node }) =>
-          node.type === 'MemberExpression' && file.text.slice(node.start, node.end) === 'JSON.parse',
-      )
+      .filter(({ node }) => node.type === 'MemberExpression' && file.text.slice(node.start, node.end) === 'JSON.parse')
       .map(({ node }) => ({ line: file.lineOf(node.start), message: 'JSON.parse' }));
   },
 };

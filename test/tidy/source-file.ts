@@ -38,9 +38,7 @@ export function parseSource({ path, text }: SourceText): SourceFile {
     nodes,
     comments: parsed.comments,
     imports: collectImports(nodes).map(({ specifier, offset }) => ({ specifier, line: lineOf(offset) })),
-    exportsDefault: exported.some(
-      ({ exportName: { kind, name } }) => kind === 'Default' || name === 'default',
-    ),
+    exportsDefault: exported.some(({ exportName: { kind, name } }) => kind === 'Default' || name === 'default'),
     isBarrel: exported.length > 0 && exported.every((entry) => entry.moduleRequest !== null),
     syntaxErrors: parsed.errors.map((error) => error.message),
     lineOf,

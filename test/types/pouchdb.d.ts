@@ -36,10 +36,7 @@ declare module 'pouchdb' {
   export default class PouchDB {
     constructor(name: string, options?: Record<string, unknown>);
     /** How it sends its requests, unless an instance is given another `fetch`. */
-    static fetch(
-      url: string,
-      options?: { readonly method?: string; readonly agent?: unknown },
-    ): Promise<unknown>;
+    static fetch(url: string, options?: { readonly method?: string; readonly agent?: unknown }): Promise<unknown>;
     static plugin(plugin: unknown): typeof PouchDB;
     static defaults(options: Record<string, unknown>): typeof PouchDB;
     static sync(source: PouchDB | string, target: PouchDB | string, options?: object): Replication;
@@ -53,10 +50,7 @@ declare module 'pouchdb' {
     post(document: object): Promise<Written>;
     get(id: string, options?: object): Promise<PouchDocument>;
     remove(id: string, revision: string): Promise<Written>;
-    bulkDocs(
-      documents: readonly object[],
-      options?: object,
-    ): Promise<readonly (Written | { error: string })[]>;
+    bulkDocs(documents: readonly object[], options?: object): Promise<readonly (Written | { error: string })[]>;
     bulkGet(options: object): Promise<{ results: readonly { id: string; docs: readonly object[] }[] }>;
     allDocs(options?: object): Promise<{
       total_rows: number;

@@ -15,12 +15,7 @@ export function drawWriter(random: SeededRandom, { isShared }: Database): Person
 /** Adds the token of a new write, and often changes a field that others change too. */
 export function editOf(random: SeededRandom, read: Revision, { token }: Write): Revision {
   const flag = random.pick(['a', 'b']);
-  const change = random.pick([
-    {},
-    { [flag]: read[flag] === 1 ? 0 : 1 },
-    { [flag]: 1 },
-    { n: random.between(0, 9) },
-  ]);
+  const change = random.pick([{}, { [flag]: read[flag] === 1 ? 0 : 1 }, { [flag]: 1 }, { n: random.between(0, 9) }]);
   const { imported: _imported, ...kept } = read;
   return { a: 0, b: 0, ...kept, ...change, [token]: true };
 }
@@ -55,11 +50,7 @@ type Calls = ReturnType<ReturnType<typeof connect>['database']>;
 export async function readAndWrite(
   world: World,
   random: SeededRandom,
-  {
-    database,
-    id,
-    kind,
-  }: { readonly database: Database; readonly id: string; readonly kind: 'edit' | 'deletion' },
+  { database, id, kind }: { readonly database: Database; readonly id: string; readonly kind: 'edit' | 'deletion' },
   send: (calls: Calls, read: Revision, write: Write) => Promise<unknown> | undefined,
 ): Promise<void> {
   const { tercet, who } = clientOf(world, random, drawWriter(random, database));

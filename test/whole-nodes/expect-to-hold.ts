@@ -7,7 +7,6 @@ import { failureText } from './search/report.ts';
 export async function expectToHold(plan: Plan, options?: RunOptions): Promise<void> {
   const { broken, story } = await runPlan(plan, options);
   const told =
-    broken &&
-    (options?.prelude ? [...story.slice(-15), broken.message].join('\n') : failureText(plan, broken));
+    broken && (options?.prelude ? [...story.slice(-15), broken.message].join('\n') : failureText(plan, broken));
   expect(told).toBeUndefined();
 }

@@ -55,21 +55,19 @@ it('adds a node that was told to join through a node that knows no members yet',
     await add(world, outsider, first);
   }));
 
-it.each(['its', 'an empty'])(
-  'lets a member with %s disk follow a leader that was added while it was away',
-  (disk) =>
-    expectToRecover(seeds.threeNodes, async (world) => {
-      const [first, second, away] = world.cluster.members as [Host, Host, Host];
-      const peers = Object.fromEntries([first, second, away].map(({ name, url }) => [name, url]));
-      await away.stop();
-      if (disk !== 'its') away.replaceDisk();
-      const added = await startJoining(world, first);
-      await world.time.wait(2_000);
-      await add(world, added, first);
-      await insist(world, node, first, 'promote', added.name);
-      await insist(world, promote, added, added.name);
-      await world.cluster.start(away, { peers });
-    }),
+it.each(['its', 'an empty'])('lets a member with %s disk follow a leader that was added while it was away', (disk) =>
+  expectToRecover(seeds.threeNodes, async (world) => {
+    const [first, second, away] = world.cluster.members as [Host, Host, Host];
+    const peers = Object.fromEntries([first, second, away].map(({ name, url }) => [name, url]));
+    await away.stop();
+    if (disk !== 'its') away.replaceDisk();
+    const added = await startJoining(world, first);
+    await world.time.wait(2_000);
+    await add(world, added, first);
+    await insist(world, node, first, 'promote', added.name);
+    await insist(world, promote, added, added.name);
+    await world.cluster.start(away, { peers });
+  }),
 );
 
 it('lets a node that stopped while it entered its region find a leader that entered later', () =>

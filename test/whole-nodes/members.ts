@@ -74,9 +74,7 @@ export async function removeMember(
 
 /** A change may take the vote from a node that is away. The operator gives it back. */
 export async function promoteLearners(world: World, random: SeededRandom): Promise<void> {
-  const learners = [...(await kindsOfMembers(world))]
-    .filter(([, kind]) => kind === 'learner')
-    .map(([name]) => name);
+  const learners = [...(await kindsOfMembers(world))].filter(([, kind]) => kind === 'learner').map(([name]) => name);
   const [first, second] = learners;
   if (first === undefined) return;
   const isAlone = world.cluster.members.length - learners.length === 1;

@@ -50,9 +50,7 @@ export function parsePlan(text: string): Plan {
   const parseStep = (word: string) => {
     const [, kind = '', stepSeed, delayMs] = /^([a-z-]+):(\d+)\+(\d+)$/.exec(word) ?? [];
     if (!steps.has(kind))
-      throw new Error(
-        `"${word}" is no step. Write KIND:SEED+DELAY, with one of ${[...steps.keys()].join(', ')}.`,
-      );
+      throw new Error(`"${word}" is no step. Write KIND:SEED+DELAY, with one of ${[...steps.keys()].join(', ')}.`);
     return { kind, seed: Number(stepSeed), delayMs: Number(delayMs) };
   };
   return words.length === 0 ? drawPlan(Number(seed)) : { seed: Number(seed), steps: words.map(parseStep) };

@@ -40,18 +40,12 @@ export function namesOf({ documents }: Database, revisions: readonly Revision[])
  * Waits until all members show the same live leaves, and checks each of them.
  * @param name the database itself, or a copy of it
  */
-export async function agreedLeaves(
-  world: World,
-  database: Database,
-  name = database.name,
-): Promise<Revision[]> {
+export async function agreedLeaves(world: World, database: Database, name = database.name): Promise<Revision[]> {
   let leaves: Revision[] = [];
   await world.eventually('replicas agree', async () => {
     const { members } = world.cluster;
     const replicas = await Promise.all(members.map((host) => leavesAt(world, host, name)));
-    const shown = replicas.map((each) =>
-      typeof each === 'string' ? each : namesOf(database, each).join(', '),
-    );
+    const shown = replicas.map((each) => (typeof each === 'string' ? each : namesOf(database, each).join(', ')));
     if (replicas.some((each) => typeof each === 'string') || new Set(shown).size > 1)
       return members.map((host, at) => `${name} at ${host.name}: ${shown[at]}`).join('\n');
     leaves = replicas[0] as Revision[];
@@ -65,10 +59,7 @@ function checkLeaf(world: World, database: Database, leaf: Revision): void {
   world.see(database, leaf);
   for (const [token, attachment] of Object.entries(leaf._attachments ?? {})) {
     if (!('data' in attachment) || attachment.data !== contentOf(token).toString('base64'))
-      throw new BrokenPromise(
-        'contents stay as written',
-        `${database.name}/${leaf._id}/${token} has changed`,
-      );
+      throw new BrokenPromise('contents stay as written', `${database.name}/${leaf._id}/${token} has changed`);
   }
 }
 
@@ -79,15 +70,8 @@ export async function winnersOf(world: World, { name }: Database): Promise<Revis
 }
 
 /** A complaint for `eventually`, unless a client has the winning revisions and no others. */
-export async function difference(
-  world: World,
-  database: Database,
-  client: string,
-  revisions: readonly Revision[],
-) {
-  const [had, wanted] = [revisions, await winnersOf(world, database)].map((each) =>
-    namesOf(database, each).join(', '),
-  );
+export async function difference(world: World, database: Database, client: string, revisions: readonly Revision[]) {
+  const [had, wanted] = [revisions, await winnersOf(world, database)].map((each) => namesOf(database, each).join(', '));
   return had === wanted ? undefined : `${client} has ${had}, but ${database.name} has ${wanted}`;
 }
 

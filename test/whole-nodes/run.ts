@@ -54,12 +54,7 @@ export async function runPlan(plan: Plan, { onLine, prelude }: RunOptions = {}):
   }
 }
 
-async function play(
-  world: World,
-  plan: Plan,
-  met: Set<string>,
-  prelude: RunOptions['prelude'],
-): Promise<void> {
+async function play(world: World, plan: Plan, met: Set<string>, prelude: RunOptions['prelude']): Promise<void> {
   await setUp(world, layoutOf(plan.seed));
   await prelude?.(world);
   const going = new Map<Promise<void>, string>();

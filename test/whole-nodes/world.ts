@@ -87,9 +87,7 @@ export class World {
 
   readonly fail = (error: unknown): void => {
     const detail = (error instanceof Error && error.stack) || String(error);
-    this.#break(
-      error instanceof BrokenPromise ? error : new BrokenPromise('nothing throws unexpectedly', detail),
-    );
+    this.#break(error instanceof BrokenPromise ? error : new BrokenPromise('nothing throws unexpectedly', detail));
   };
 
   /** State that the steps of one kind share during a run. */
@@ -127,9 +125,7 @@ export class World {
       const request = `${init?.method ?? 'GET'} ${url}`;
       const [, name, rest] = new URL(String(url)).pathname.split('/');
       const isGuarded = who !== 'admin' && rest !== '_join';
-      const rights = isGuarded
-        ? this.databases.find((database) => database.name === name)?.rights
-        : undefined;
+      const rights = isGuarded ? this.databases.find((database) => database.name === name)?.rights : undefined;
       const succeeded = rights?.watch(who, request);
       const answer = await this.cluster.fetch(url, init);
       try {

@@ -17,9 +17,7 @@ export function bandsOf(run: Run, colours: Colours): Band[] {
   const cut: Look = { kind: 'cut', label: verbs().isolate };
   const ofPlaces = run.setup.places.flatMap(({ name }) => {
     const roles = run.events.flatMap((event) =>
-      event.kind === 'changed' && event.node === name
-        ? [{ at: event.at, look: lookOf(event.state, colours) }]
-        : [],
+      event.kind === 'changed' && event.node === name ? [{ at: event.at, look: lookOf(event.state, colours) }] : [],
     );
     const cuts = afterActions.map(({ at, state }) => ({
       at,
@@ -38,10 +36,7 @@ export function bandsOf(run: Run, colours: Colours): Band[] {
 /** The place reaches no other node. */
 export function isCutOff({ setup }: Run, { cuts }: ClusterState, place: string): boolean {
   const others = setup.places.filter(({ kind, name }) => kind === 'node' && name !== place);
-  return (
-    others.length > 0 &&
-    others.every(({ name }) => cuts.some(({ from, to }) => from === place && to === name))
-  );
+  return others.length > 0 && others.every(({ name }) => cuts.some(({ from, to }) => from === place && to === name));
 }
 
 function lookOf(state: NodeState, colours: Colours): Look {
@@ -63,11 +58,7 @@ function lookOf(state: NodeState, colours: Colours): Look {
 }
 
 /** Makes one band of neighbours that look alike. */
-function join(
-  lane: string,
-  changes: readonly { at: number; look: Look | undefined }[],
-  endsAt: number,
-): Band[] {
+function join(lane: string, changes: readonly { at: number; look: Look | undefined }[], endsAt: number): Band[] {
   return changes
     .filter(({ look }, index) => JSON.stringify(look) !== JSON.stringify(changes[index - 1]?.look))
     .flatMap(({ at, look }, index, all) =>

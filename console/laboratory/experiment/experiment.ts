@@ -50,8 +50,7 @@ export class Experiment {
       computed(() => this.#stops()),
     );
     this.player.seek(at ?? 0);
-    if (fingerprint !== undefined && fingerprint !== this.#fingerprint.value)
-      this.warning.value = otherVersion;
+    if (fingerprint !== undefined && fingerprint !== this.#fingerprint.value) this.warning.value = otherVersion;
   }
 
   /** Acts at the moment that the page shows. Time stays as it was, running or stopped, so several actions can share a moment. */
@@ -59,9 +58,7 @@ export class Experiment {
     const wasPlaying = this.player.isPlaying.value;
     this.player.pause();
     const at = this.player.time.value;
-    const others = this.run.value.choices.actions.filter(
-      (other) => other.at !== at || !replaces(other.action),
-    );
+    const others = this.run.value.choices.actions.filter((other) => other.at !== at || !replaces(other.action));
     this.#replay({ actions: [...others, { at, action }].sort((left, right) => left.at - right.at) });
     if (wasPlaying) this.player.play('end');
   }

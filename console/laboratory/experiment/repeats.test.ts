@@ -5,11 +5,7 @@ import { repeatsOf } from './repeats.ts';
 
 it('folds the pre-votes that nobody answers, and keeps the first one on each line', async () => {
   const dead = ['n2', 'n3', 'n4', 'n5'];
-  const run = await played(
-    'free-play',
-    0,
-    ...dead.map((node): [number, Action] => [0, { kind: 'kill', node }]),
-  );
+  const run = await played('free-play', 0, ...dead.map((node): [number, Action] => [0, { kind: 'kill', node }]));
   const repeats = repeatsOf(run.events);
   const preVotes = sent(run, 'pre_vote_request');
   expect(preVotes.length).toBeGreaterThan(16);

@@ -80,9 +80,7 @@ function Conditions({ state, place: { name } }: FigureProps) {
           <Clock role="img" aria-label={verbs().skew} /> {skewText(skew)}
         </span>
       )}
-      <span class="unseen">
-        {cuts.map((cut) => actionText({ kind: 'cut', isOneWay: true, ...cut })).join(', ')}
-      </span>
+      <span class="unseen">{cuts.map((cut) => actionText({ kind: 'cut', isOneWay: true, ...cut })).join(', ')}</span>
     </>
   );
 }

@@ -33,9 +33,7 @@ export function RevisionGraph({ graph, colours }: { graph: readonly ShownRevisio
   const edges = boxes.flatMap((to) =>
     boxes
       .filter(({ revision }) => to.parents.includes(revision))
-      .map(
-        ({ x, y, width }) => `M${x + width} ${y}C${x + width + 10} ${y} ${to.x - 10} ${to.y} ${to.x} ${to.y}`,
-      ),
+      .map(({ x, y, width }) => `M${x + width} ${y}C${x + width + 10} ${y} ${to.x - 10} ${to.y} ${to.x} ${to.y}`),
   );
   return (
     <svg

@@ -19,10 +19,7 @@ const words = dictionary({
       'Kill a node, cut a line, turn back time, and ask any message why it was sent. Tercet’s own replication code runs in this page, so nothing real can break.',
     book: 'The topics are those of the chapter “Replication” in Martin Kleppmann’s Designing Data-Intensive Applications.',
     'single-leader': ['One leader', 'One node orders all writes, and the others follow its log.'],
-    'multi-leader': [
-      'Many leaders',
-      'Every region and every phone takes writes. Their revisions meet later.',
-    ],
+    'multi-leader': ['Many leaders', 'Every region and every phone takes writes. Their revisions meet later.'],
     leaderless: ['No leader', 'Requests go to several replicas at once, and a quorum is enough.'],
     all: ['All three', 'Compare the strategies under one fault, or invent your own.'],
     real: [

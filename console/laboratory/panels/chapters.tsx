@@ -32,8 +32,7 @@ export function Chapters({ experiment }: { experiment: Experiment }) {
     <>
       <ol class="lab-steps" aria-label={words().chapters}>
         {player.stops.value.map(({ at }, index) => {
-          const label =
-            index <= present ? `${index + 1}. ${say(chapters[index]!.title)}` : words().chapter(index + 1);
+          const label = index <= present ? `${index + 1}. ${say(chapters[index]!.title)}` : words().chapter(index + 1);
           return (
             <li key={at}>
               <button
@@ -82,9 +81,7 @@ function OpenChapter({ experiment, index }: { experiment: Experiment; index: num
       {isLast && <Onward experiment={experiment} />}
       {!isLast && !question && (
         <button type="button" class="lab-next" onClick={goOn}>
-          {player.restMs.value > 0 && (
-            <i key={index} style={{ animationDuration: `${player.restMs.value}ms` }} />
-          )}
+          {player.restMs.value > 0 && <i key={index} style={{ animationDuration: `${player.restMs.value}ms` }} />}
           {words().next} <ArrowRight aria-hidden="true" />
         </button>
       )}

@@ -38,11 +38,7 @@ export function Deeds({ experiment }: { experiment: Experiment }) {
               <button type="button" class="plain lab-event" onClick={() => player.seek(deed.at)}>
                 <small>{clockText(player, deed.at)}</small> <span>{text}</span>
               </button>
-              <IconButton
-                icon={Undo2}
-                label={`${words().undo}: ${text}`}
-                onClick={() => experiment.undo([deed])}
-              />
+              <IconButton icon={Undo2} label={`${words().undo}: ${text}`} onClick={() => experiment.undo([deed])} />
             </li>
           );
         })}

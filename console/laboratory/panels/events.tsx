@@ -17,8 +17,7 @@ const words = dictionary({
     causes: 'How it came about',
     lost: 'lost',
     nothing: 'Nothing yet. Press Play.',
-    invitation:
-      'Choose a message, an answer or the data of a node. This panel then leads back to its first cause.',
+    invitation: 'Choose a message, an answer or the data of a node. This panel then leads back to its first cause.',
     more: (count: number) => `${count} more steps`,
   },
   ko: {
@@ -108,12 +107,7 @@ export function Why({ player, details }: { player: Player; details?: (id: number
 function Row({ player, event, onClick }: { player: Player; event: Arrow | Mark; onClick: () => void }) {
   return (
     <li>
-      <button
-        type="button"
-        class="plain lab-event"
-        aria-current={player.chosen.value === event.id}
-        onClick={onClick}
-      >
+      <button type="button" class="plain lab-event" aria-current={player.chosen.value === event.id} onClick={onClick}>
         <small>{clockText(player, event.at)}</small>{' '}
         <span>
           <b>{placesText(player, event)}</b> {event.label}{' '}

@@ -41,9 +41,7 @@ export function HashTree({ player, comparison }: { player: Player; comparison: C
         {rows.map((row, level) => (
           <g key={level} transform={`translate(0 ${(level + 1) * rowHeight})`}>
             <path
-              d={row
-                .map((_, child) => `M${middles[level]} ${cell - 3 - rowHeight}L${(child + 0.5) * cell} 1`)
-                .join('')}
+              d={row.map((_, child) => `M${middles[level]} ${cell - 3 - rowHeight}L${(child + 0.5) * cell} 1`).join('')}
             />
             {row.map((kind, child) => (
               <Part key={child} kind={kind} x={(child + 0.5) * cell} width={cell - 3} text={signs[kind]} />

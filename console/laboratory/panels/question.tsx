@@ -19,15 +19,7 @@ const words = dictionary({
   },
 });
 
-export function Asking({
-  experiment,
-  index,
-  question,
-}: {
-  experiment: Experiment;
-  index: number;
-  question: Question;
-}) {
+export function Asking({ experiment, index, question }: { experiment: Experiment; index: number; question: Question }) {
   const { guesses, player } = experiment;
   const box = useRef<HTMLFieldSetElement>(null);
   // On a phone the last options would lie behind the controls, and nothing would hint at them.

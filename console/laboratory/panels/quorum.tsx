@@ -49,9 +49,7 @@ export function QuorumPanel({ experiment }: { experiment: Experiment }) {
               min={1}
               max={name === 'n' ? nodes : quorum.n}
               value={quorum[name]}
-              onInput={({ currentTarget }) =>
-                experiment.setQuorum({ ...quorum, [name]: currentTarget.valueAsNumber })
-              }
+              onInput={({ currentTarget }) => experiment.setQuorum({ ...quorum, [name]: currentTarget.valueAsNumber })}
             />
           </label>
         ))}

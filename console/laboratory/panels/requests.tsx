@@ -55,9 +55,7 @@ export function Requests({ experiment }: { experiment: Experiment }) {
       <h2>{words().title}</h2>
       <div class="lab-fields">
         <Choice label={words().client} options={clients} value={client} text={nameOf} onChange={setClient} />
-        {!isPhone && (
-          <Choice label={words().node} options={nodes} value={node} text={nameOf} onChange={setNode} />
-        )}
+        {!isPhone && <Choice label={words().node} options={nodes} value={node} text={nameOf} onChange={setNode} />}
         <label class="lab-field">
           {words().value}
           <input
@@ -70,13 +68,7 @@ export function Requests({ experiment }: { experiment: Experiment }) {
       </div>
       {hasLeader && (
         <div class="lab-fields">
-          <Choice
-            label={words().ack}
-            options={acks}
-            value={ack}
-            text={(name) => policies()[name]}
-            onChange={setAck}
-          />
+          <Choice label={words().ack} options={acks} value={ack} text={(name) => policies()[name]} onChange={setAck} />
           <Choice
             label={words().consistency}
             options={consistencies}

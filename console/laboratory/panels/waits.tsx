@@ -25,12 +25,10 @@ const needs = dictionary<Record<Wait['need'], (names: Names) => string>>({
     forgotten: ({ place }) => `No process of ${place} knows the request, so no answer can come.`,
     itself: ({ place }) => `${place} needs no other node, only its own disk.`,
     leader: ({ place, peer }) => `${place} needs word from the leader ${peer}.`,
-    election: ({ place, count, of }) =>
-      `${place} needs a leader, and an election needs ${count} of ${of} votes.`,
+    election: ({ place, count, of }) => `${place} needs a leader, and an election needs ${count} of ${of} votes.`,
     appointment: ({ place }) => `${place} needs a leader, and only a person can promote one.`,
     copies: ({ place, count, of }) => `${place} needs the write on ${count} of ${of} disks.`,
-    confirmation: ({ place, count, of }) =>
-      `${place} needs ${count} of ${of} nodes to confirm that it still leads.`,
+    confirmation: ({ place, count, of }) => `${place} needs ${count} of ${of} nodes to confirm that it still leads.`,
     replies: ({ place, count, of }) => `${place} needs the answers of ${count} of ${of} nodes.`,
     replica: ({ place }) => `${place} has no copy, and needs a replica that takes the request over.`,
     switch: ({ place }) => `${place} needs the end of the switch, and then the leader.`,
@@ -38,17 +36,14 @@ const needs = dictionary<Record<Wait['need'], (names: Names) => string>>({
   ko: {
     request: ({ place, peer }) => `요청이 ${place}에서 ${peer}까지 가야 합니다.`,
     answer: ({ place, peer }) => `응답이 ${place}에서 ${peer}까지 가야 합니다.`,
-    lost: ({ place, peer }) =>
-      `${place}에서 ${peer} 쪽으로 보낸 메시지가 유실되었고, 아무도 다시 보내지 않습니다.`,
+    lost: ({ place, peer }) => `${place}에서 ${peer} 쪽으로 보낸 메시지가 유실되었고, 아무도 다시 보내지 않습니다.`,
     waking: ({ place }) => `요청은 ${place}에 와 있지만, 프로세스가 먼저 깨어나야 합니다.`,
     forgotten: ({ place }) => `${place}에는 이 요청을 아는 프로세스가 없어서 응답이 올 수 없습니다.`,
     itself: ({ place }) => `${place}에는 다른 노드 없이 자기 디스크만 있으면 됩니다.`,
     leader: ({ place, peer }) => `${place} 노드는 리더 ${peer}의 연락이 필요합니다.`,
-    election: ({ place, count, of }) =>
-      `${place} 노드는 리더가 필요하고, 선거에는 ${of}표 중 ${count}표가 필요합니다.`,
+    election: ({ place, count, of }) => `${place} 노드는 리더가 필요하고, 선거에는 ${of}표 중 ${count}표가 필요합니다.`,
     appointment: ({ place }) => `${place} 노드는 리더가 필요하고, 리더는 사람만 승격할 수 있습니다.`,
-    copies: ({ place, count, of }) =>
-      `${place} 노드는 디스크 ${of}개 중 ${count}개에 쓰기를 기록해야 합니다.`,
+    copies: ({ place, count, of }) => `${place} 노드는 디스크 ${of}개 중 ${count}개에 쓰기를 기록해야 합니다.`,
     confirmation: ({ place, count, of }) =>
       `${place} 노드가 아직 리더임을 노드 ${of}개 중 ${count}개가 확인해야 합니다.`,
     replies: ({ place, count, of }) => `${place} 노드는 노드 ${of}개 중 ${count}개의 응답이 필요합니다.`,
@@ -90,10 +85,7 @@ export function Waits({ experiment, asked }: { experiment: Experiment; asked: nu
   if (waits.length === 0) return null;
   const title = words()[isOpen ? 'open' : 'over'];
   return (
-    <section
-      class={`lab-waits ${waits.some(({ faults }) => faults.length > 0) ? 'warn' : ''}`}
-      aria-label={title}
-    >
+    <section class={`lab-waits ${waits.some(({ faults }) => faults.length > 0) ? 'warn' : ''}`} aria-label={title}>
       <h3>{title}</h3>
       {waits.map(({ need, place, peer = '', share, faults }) => (
         <div key={`${need} ${place} ${peer}`}>

@@ -31,10 +31,7 @@ const reach = 72;
 
 export function Messages({ player, routes, taken, room, floor, zoom, isTerse }: MessagesProps) {
   const density = zoom * devicePixelRatio;
-  const [width, height] = [
-    Math.round(room.width * devicePixelRatio),
-    Math.round(room.height * devicePixelRatio),
-  ];
+  const [width, height] = [Math.round(room.width * devicePixelRatio), Math.round(room.height * devicePixelRatio)];
   const canvas = useRef<HTMLCanvasElement>(null);
   const spriteOf = useMemo(
     () => spritesOf(document.querySelector('main')!, { density, isTerse }),
@@ -101,8 +98,7 @@ function inFlight(player: Player): { arrow: Arrow; part: number; look: Look }[] 
   const { shareOf } = player.scale.value;
   // Heartbeats that jump would flicker.
   const isCalm = wantsLessMotion.value && player.isPlaying.value;
-  const rank = ({ id, weight }: Arrow) =>
-    id === chosen ? 3 : ['quiet', undefined, 'strong'].indexOf(weight);
+  const rank = ({ id, weight }: Arrow) => (id === chosen ? 3 : ['quiet', undefined, 'strong'].indexOf(weight));
   return player.chart.value.arrows
     .filter(({ at, endsAt, from, to }) => at <= now && now < endsAt && from !== to)
     .filter(({ weight }) => weight !== 'quiet' || !isCalm)

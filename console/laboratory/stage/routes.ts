@@ -44,16 +44,12 @@ function routeOf(one: Box, other: Box, all: readonly Box[], floorWidth: number):
   const isFree = (route: Route) => !legsOf(route).some((leg) => others.some((box) => crosses(...leg, box)));
   if (isFree(by())) return by();
   const corners = others.flatMap(cornersOf).filter(({ x }) => x > 0 && x < floorWidth);
-  const detours = corners.flatMap((first) =>
-    corners.map((next) => (next === first ? by(first) : by(first, next))),
-  );
+  const detours = corners.flatMap((first) => corners.map((next) => (next === first ? by(first) : by(first, next))));
   return detours.filter(isFree).sort((left, right) => lengthOf(left) - lengthOf(right))[0] ?? by();
 }
 
 function cornersOf({ x, y, width, height }: Box): Point[] {
-  return [x - berth, x + width + berth].flatMap((x) =>
-    [y - berth, y + height + berth].map((y) => ({ x, y })),
-  );
+  return [x - berth, x + width + berth].flatMap((x) => [y - berth, y + height + berth].map((y) => ({ x, y })));
 }
 
 function edgeOf(box: Box, towards: Point): Point {
@@ -66,9 +62,7 @@ function edgeOf(box: Box, towards: Point): Point {
 function crosses(start: Point, end: Point, { x, y, width, height }: Box): boolean {
   const across = [x, x + width].map((side) => (side - start.x) / (end.x - start.x));
   const down = [y, y + height].map((side) => (side - start.y) / (end.y - start.y));
-  return (
-    Math.max(0, Math.min(...across), Math.min(...down)) < Math.min(1, Math.max(...across), Math.max(...down))
-  );
+  return Math.max(0, Math.min(...across), Math.min(...down)) < Math.min(1, Math.max(...across), Math.max(...down));
 }
 
 /** The point after a part of the way. `aside` keeps to the right, so that opposite messages pass. */

@@ -25,14 +25,7 @@ const wideRings = [
   ],
   [[34, 66], [13, 87], [50]],
 ];
-const narrowRings = [
-  [],
-  [[50]],
-  [[22, 78]],
-  [[22, 78], [50]],
-  [[22, 78], [22, 78], []],
-  [[25, 75], [21, 79], [50]],
-];
+const narrowRings = [[], [[50]], [[22, 78]], [[22, 78], [50]], [[22, 78], [22, 78], []], [[25, 75], [21, 79], [50]]];
 
 export function seatsOf(places: readonly Place[], isNarrow: boolean): Seat[] {
   const regions = facingRegions(places);

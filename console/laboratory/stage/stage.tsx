@@ -36,9 +36,7 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
   useLayoutEffect(() => {
     const next = measure(floor.current!);
     tallest.height = next.height;
-    if (
-      JSON.stringify([next.height, next.taken, ...next.boxes]) !== JSON.stringify([height, taken, ...boxes])
-    )
+    if (JSON.stringify([next.height, next.taken, ...next.boxes]) !== JSON.stringify([height, taken, ...boxes]))
       setLayout(next);
   });
 
@@ -47,11 +45,7 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
   const routes = useMemo(() => routesOf(boxes, width), [boxes, width]);
   const isMeasured = height > 0 && zoom > 0;
   return (
-    <div
-      class="lab-stage"
-      ref={frame}
-      style={{ height: isStacked.value ? Math.round(height * zoom) : undefined }}
-    >
+    <div class="lab-stage" ref={frame} style={{ height: isStacked.value ? Math.round(height * zoom) : undefined }}>
       <div
         class="lab-floor"
         ref={floor}
@@ -93,8 +87,7 @@ function fit(room: { width: number; height: number }, height: number) {
   // On a phone the beginning of the chapter should show below the stage.
   const heightMax = isStacked.value ? Math.max(innerHeight - 330, height * stackedZoomMin) : room.height;
   const zoom = Math.min(room.width / width, heightMax / height);
-  const minHeight =
-    isNarrow || isStacked.value ? 300 : Math.min(450, Math.floor((heightMax * width) / room.width));
+  const minHeight = isNarrow || isStacked.value ? 300 : Math.min(450, Math.floor((heightMax * width) / room.width));
   return { isNarrow, width, minHeight, zoom };
 }
 
@@ -117,10 +110,7 @@ function measure(floor: HTMLElement): Layout {
   const namesOfRegions = { x: 0, y: 0, width: floor.offsetWidth, height: 36 };
   return {
     boxes: new Map(all('[data-plug]').map((plug) => [seatOf(plug).dataset.place!, boxOf(plug)])),
-    taken: [
-      ...all('[data-plug], .lab-bubble').map(boxOf),
-      ...(floor.dataset.regions === '2' ? [namesOfRegions] : []),
-    ],
+    taken: [...all('[data-plug], .lab-bubble').map(boxOf), ...(floor.dataset.regions === '2' ? [namesOfRegions] : [])],
     height: floor.offsetHeight,
   };
 }

@@ -85,13 +85,7 @@ function Line({ wire, route, cuts, mark, faults }: LineProps) {
   const [ofFrom, ofTo] = ends.map((name) => faults.nodes[name]?.sources);
   const isIdle = ofFrom && ofTo && !ofFrom.includes(wire.to) && !ofTo.includes(wire.from);
   return (
-    <g
-      class="lab-wire"
-      data-idle={isIdle}
-      data-client={wire.isOfClient}
-      data-slow={isSlow}
-      data-cuts={cuts.length}
-    >
+    <g class="lab-wire" data-idle={isIdle} data-client={wire.isOfClient} data-slow={isSlow} data-cuts={cuts.length}>
       <polyline points={route.map(({ x, y }) => `${x},${y}`).join(' ')} />
       {mark && (
         <g transform={`translate(${mark.x} ${mark.y})`}>

@@ -103,9 +103,7 @@ export class Player {
       const at = this.#after(Math.min(frameMsMax, now - (drawnAt ?? now)));
       drawnAt = now;
       if (at >= Math.min(stop.at, this.chart.value.to)) {
-        return this.#arrive(
-          this.#goal === 'end' || stop.restMs === 0 ? stop : { at: stop.at, restMs: Infinity },
-        );
+        return this.#arrive(this.#goal === 'end' || stop.restMs === 0 ? stop : { at: stop.at, restMs: Infinity });
       }
       this.#frame = requestAnimationFrame(advance);
       this.frameTime.value = at;

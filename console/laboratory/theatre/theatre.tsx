@@ -26,8 +26,7 @@ export function Theatre({ player, stage, panel }: TheatreProps) {
   useKeys(player);
   // On a phone the person may have scrolled away from the stage, to answer or to act.
   useSignalEffect(() => {
-    if (player.starts.value > 0)
-      main.current?.querySelector('.lab-stage')?.scrollIntoView({ block: 'nearest' });
+    if (player.starts.value > 0) main.current?.querySelector('.lab-stage')?.scrollIntoView({ block: 'nearest' });
   });
   useEffect(() => () => player.pause(), [player]);
   return (

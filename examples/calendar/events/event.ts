@@ -64,8 +64,6 @@ export type Entry = CalendarEvent | Holiday;
 /** The members of `after` that differ from `before`. A missing member equals an empty one. */
 export function differences<T extends object>(before: T, after: Partial<T>): Partial<T> {
   const textOf = (value: unknown) => JSON.stringify(String(value ?? '') && value);
-  const changed = Object.entries(after).filter(
-    ([name, value]) => textOf(value) !== textOf(before[name as keyof T]),
-  );
+  const changed = Object.entries(after).filter(([name, value]) => textOf(value) !== textOf(before[name as keyof T]));
   return Object.fromEntries(changed) as Partial<T>;
 }

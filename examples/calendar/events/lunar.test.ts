@@ -2,31 +2,15 @@ import { expect, test } from 'vitest';
 import { daysOf, ruleFrom } from './rules.ts';
 
 test.each([
-  [
-    'New Year in Korea',
-    'DANGI;FREQ=YEARLY',
-    '2025-01-29 2026-02-17 2027-02-07 2028-01-27 2029-02-13 2030-02-03',
-  ],
-  [
-    'New Year in China',
-    'CHINESE;FREQ=YEARLY',
-    '2025-01-29 2026-02-17 2027-02-06 2028-01-26 2029-02-13 2030-02-03',
-  ],
-  [
-    'the eve of New Year',
-    'DANGI;FREQ=YEARLY;BYMONTH=12;BYMONTHDAY=-1;COUNT=3',
-    '2024-02-09 2025-01-28 2026-02-16',
-  ],
+  ['New Year in Korea', 'DANGI;FREQ=YEARLY', '2025-01-29 2026-02-17 2027-02-07 2028-01-27 2029-02-13 2030-02-03'],
+  ['New Year in China', 'CHINESE;FREQ=YEARLY', '2025-01-29 2026-02-17 2027-02-06 2028-01-26 2029-02-13 2030-02-03'],
+  ['the eve of New Year', 'DANGI;FREQ=YEARLY;BYMONTH=12;BYMONTHDAY=-1;COUNT=3', '2024-02-09 2025-01-28 2026-02-16'],
   [
     'a 30th that becomes the 29th',
     'DANGI;FREQ=YEARLY;SKIP=BACKWARD;UNTIL=20260216',
     '2024-02-09 2025-01-28 2026-02-16',
   ],
-  [
-    'a 30th that becomes the 1st',
-    'DANGI;FREQ=YEARLY;SKIP=FORWARD;COUNT=3',
-    '2024-02-09 2025-01-29 2026-02-17',
-  ],
+  ['a 30th that becomes the 1st', 'DANGI;FREQ=YEARLY;SKIP=FORWARD;COUNT=3', '2024-02-09 2025-01-29 2026-02-17'],
   ['a 30th that is left out', 'DANGI;FREQ=YEARLY', '2023-01-21 2024-02-09 2027-02-06 2028-01-26 2030-02-02'],
   [
     'a leap month that becomes the usual one',

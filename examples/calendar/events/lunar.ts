@@ -89,14 +89,7 @@ export function lunarDateOf({ RSCALE, FREQ }: Parts, day: string): Parts {
 
 /** The days of a rule from its start to a last day. `SKIP` says what replaces a missing leap month or a missing 30th. */
 export function lunarDays(parts: Parts, start: string, last: string): readonly string[] {
-  const {
-    RSCALE,
-    FREQ,
-    INTERVAL = '1',
-    SKIP,
-    BYMONTH,
-    BYMONTHDAY,
-  } = { ...lunarDateOf(parts, start), ...parts };
+  const { RSCALE, FREQ, INTERVAL = '1', SKIP, BYMONTH, BYMONTHDAY } = { ...lunarDateOf(parts, start), ...parts };
   const instead = <T>(BACKWARD: T, FORWARD: T) => ({ BACKWARD, FORWARD })[SKIP!];
   const months = monthsAround(RSCALE!, start, last);
   const own = months.findLastIndex(({ first }) => first <= start);

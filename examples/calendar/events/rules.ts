@@ -66,9 +66,7 @@ function chosenDays(rule: string, start: string, [first, last]: Days): readonly 
 export function placesInMonth(day: string): readonly string[] {
   const nth = Math.ceil(Number(day.slice(8)) / 7);
   const isLast = addDays(day, 7).slice(0, 7) !== day.slice(0, 7);
-  return [...(nth < 5 ? [nth] : []), ...(isLast ? [-1] : [])].map(
-    (place) => place + weekdays[weekdayOf(day)]!,
-  );
+  return [...(nth < 5 ? [nth] : []), ...(isLast ? [-1] : [])].map((place) => place + weekdays[weekdayOf(day)]!);
 }
 
 /** "Every Monday" becomes "every Tuesday" when the series moves to a Tuesday. A rule with several days stays. */

@@ -53,11 +53,7 @@ export function movedRule(rule: string, { from, to }: Record<'from' | 'to', stri
 }
 
 /** The schedule from a key on, after a person has changed the days there. */
-export function changed(
-  before: Schedule,
-  key: string,
-  [shift, start, rhythm]: Onward['days'] & {},
-): Schedule {
+export function changed(before: Schedule, key: string, [shift, start, rhythm]: Onward['days'] & {}): Schedule {
   if (start && rhythm) {
     const isPaired = !isByWeek(rhythm) && areAlike(before.rhythm, rhythm);
     return { start, rhythm, shift, origin: isPaired ? (before.origin ?? before) : undefined };

@@ -55,9 +55,7 @@ test('a day shows what began earlier or was moved to it, but not what ended at i
     { kind: 'event', title: 'Party', when: '2027-05-31T20:00/2027-06-01T00:00' },
     { ...choir, exceptions: { '2027-03-08': { when: '2027-06-01T20:00/2027-06-01T21:00' } } },
   ];
-  expect(seen(events, 'Asia/Seoul', ['2027-06-01', '2027-06-01'])).toBe(
-    '05-20T10:00 Camp, 06-01T20:00 Choir',
-  );
+  expect(seen(events, 'Asia/Seoul', ['2027-06-01', '2027-06-01'])).toBe('05-20T10:00 Camp, 06-01T20:00 Choir');
 });
 
 const earlier = { when: '2027-03-08T19:00/2027-03-08T20:00' };
@@ -109,12 +107,7 @@ const edited = (event: CalendarEvent, day: string, changes: Changes, scope: Scop
 
 test('changes that the end has not seen go into a file, and a person can delete their days', async () => {
   const cut = remove({ event: choir, day: '2027-03-08', changes: {} }, 'following');
-  const changed = edited(
-    edited(choir, '2027-03-15', { title: 'Band' }),
-    '2027-03-22',
-    { title: 'Gala' },
-    'this',
-  );
+  const changed = edited(edited(choir, '2027-03-15', { title: 'Band' }), '2027-03-22', { title: 'Gala' }, 'this');
   const series = { ...changed, ...cut };
   const expected = '03-01T20:00 Choir, 03-15T20:00 Band, 03-22T20:00 Gala';
   expect(seen([series])).toBe(expected);

@@ -47,9 +47,7 @@ export function scopesOf(edit: Edit): readonly Scope[] {
 export function ruleOf(edit: Edit): string | undefined {
   const { event, day, changes } = edit;
   const [rule, to] = [ruleAt(event, day), newDayOf(edit)];
-  return (
-    changes.repeat ?? (rule && to ? movedRule(rule, { from: dayOf(usualAt(event, day).when), to }) : rule)
-  );
+  return changes.repeat ?? (rule && to ? movedRule(rule, { from: dayOf(usualAt(event, day).when), to }) : rule);
 }
 
 export function change(edit: Edit, scope: Scope): Members {
@@ -93,11 +91,9 @@ function changeSeries(edit: Edit, scope: Exclude<Scope, 'this'>): Members {
   const { when, repeat: _, ...others } = edit.changes;
   const opened = detailsAt(event, day);
   const timeOf = (times: string) => movedTo(times, dayOf(event.when), others.zone ?? opened.zone);
-  const isNewTime =
-    when && [usualAt(event, day), opened].some((known) => timeOf(known.when) !== timeOf(when));
+  const isNewTime = when && [usualAt(event, day), opened].some((known) => timeOf(known.when) !== timeOf(when));
   const details: Partial<Details> = isNewTime ? { ...others, when: timeOf(when) } : others;
-  let next =
-    scope === 'all' ? { ...without(event, '', details), ...details } : withOnward(event, day, details);
+  let next = scope === 'all' ? { ...without(event, '', details), ...details } : withOnward(event, day, details);
   const from = scope === 'all' ? firstKeyOf(event) : day;
   const days = newDaysOf(edit, from);
   if (days) {
@@ -137,8 +133,7 @@ function newDaysOf(edit: Edit, key: string): Onward['days'] {
   const chosen = newDay ?? usualDay;
   const start = weekday < 0 ? chosen : addDays(chosen, weekday - weekdayOf(chosen));
   const shift = daysBetween(key, start);
-  if (isMovable(rhythm) && rhythm === movedRule(schedule.rhythm, { from: usualDay, to: start }))
-    return [shift];
+  if (isMovable(rhythm) && rhythm === movedRule(schedule.rhythm, { from: usualDay, to: start })) return [shift];
   // The days that both rhythms have must keep their keys.
   return [isAlike ? shift : daysBetween(key, usualDay), start, rhythm];
 }
@@ -162,7 +157,6 @@ function countBefore(event: CalendarEvent, key: string): number {
     ...remove({ event, day: key, changes: {} }, 'following'),
     exceptions: {},
   });
-  return past.flatMap(({ event: { repeat, when } }) =>
-    daysOf(repeat, dayOf(when), [dayOf(when), lastDayOf(repeat)!]),
-  ).length;
+  return past.flatMap(({ event: { repeat, when } }) => daysOf(repeat, dayOf(when), [dayOf(when), lastDayOf(repeat)!]))
+    .length;
 }

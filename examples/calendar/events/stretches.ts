@@ -117,10 +117,7 @@ export function stretchesOf(event: CalendarEvent): readonly Stretch[] {
     const hasDays = first !== undefined && first <= (last ?? first);
     let repeat = hasDays ? endingOn(schedule.rhythm, last ?? '') : undefined;
     if (hasDays && Number.isFinite(left)) {
-      const days = daysOf(withParts(schedule.rhythm, { COUNT: `${left}` }), first, [
-        first,
-        last ?? lastDayMax,
-      ]);
+      const days = daysOf(withParts(schedule.rhythm, { COUNT: `${left}` }), first, [first, last ?? lastDayMax]);
       repeat = withParts(schedule.rhythm, { COUNT: `${days.length}` });
       left -= days.length;
       if (left === 0) lastKey = keyFor(schedule, days.at(-1)!);
@@ -131,9 +128,7 @@ export function stretchesOf(event: CalendarEvent): readonly Stretch[] {
       ...Object.entries(unseen ?? {}).filter(([key, kept]) => isBehindEnd(key) && kept !== 'deleted'),
     ].filter(([key]) => (at === 0 || key >= from) && (next === undefined || key < next));
     if (!hasDays && own.every(([, exception]) => exception === 'deleted')) return [];
-    return [
-      stretchOf(span, { start: hasDays ? first : dayFor(schedule, from), repeat }, Object.fromEntries(own)),
-    ];
+    return [stretchOf(span, { start: hasDays ? first : dayFor(schedule, from), repeat }, Object.fromEntries(own))];
   });
 }
 
@@ -156,13 +151,7 @@ function stretchOf(
 }
 
 /** The stretches of a series by UID, as an .ics file has them. The first one keeps the UID, and all keep the other members. */
-export function plainEventsOf<T extends CalendarEvent>(
-  uid: string,
-  whole: T,
-): readonly (readonly [string, T])[] {
+export function plainEventsOf<T extends CalendarEvent>(uid: string, whole: T): readonly (readonly [string, T])[] {
   const plain = { ...whole, following: undefined, ended: undefined };
-  return stretchesOf(whole).map(({ from, event }, at) => [
-    at === 0 ? uid : `${uid}~${from}`,
-    { ...plain, ...event },
-  ]);
+  return stretchesOf(whole).map(({ from, event }, at) => [at === 0 ? uid : `${uid}~${from}`, { ...plain, ...event }]);
 }

@@ -50,9 +50,7 @@ export function wholeWeeks([first, last]: Days): Days {
 }
 
 export function eachDay([first, last]: Days): readonly string[] {
-  return Array.from({ length: minutesBetween(first, last) / dayMinutes + 1 }, (_, index) =>
-    addDays(first, index),
-  );
+  return Array.from({ length: minutesBetween(first, last) / dayMinutes + 1 }, (_, index) => addDays(first, index));
 }
 
 /**
@@ -69,16 +67,11 @@ export function movedTo(when: string, next: string, zone?: string): string {
 }
 
 /** Gives a time, or both ends of `when`, as the clocks of another zone show it. Days and times without a zone stay. */
-export function convert(
-  when: string,
-  { from, to }: { readonly from?: string; readonly to?: string },
-): string {
+export function convert(when: string, { from, to }: { readonly from?: string; readonly to?: string }): string {
   if (!from || !to || from === to || isAllDay(when)) return when;
   const times = when
     .split('/')
-    .map((time) =>
-      Temporal.PlainDateTime.from(time).toZonedDateTime(from).withTimeZone(to).toString().slice(0, 16),
-    );
+    .map((time) => Temporal.PlainDateTime.from(time).toZonedDateTime(from).withTimeZone(to).toString().slice(0, 16));
   // A change of the clocks in one of the zones can put the end before the start.
   return times.map((time) => (time < times[0]! ? times[0] : time)).join('/');
 }

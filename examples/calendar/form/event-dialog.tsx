@@ -83,12 +83,7 @@ export function EventDialog({ form }: { readonly form: Form }) {
   };
   const title = isStored(event) ? detailsAt(event, day).title || words().untitled : words().add;
   return (
-    <Dialog
-      title={title}
-      reference={dialog}
-      isOpen
-      onClose={() => openForm.value?.key === form.key && show(undefined)}
-    >
+    <Dialog title={title} reference={dialog} isOpen onClose={() => openForm.value?.key === form.key && show(undefined)}>
       {/* A person who opens an event wants to read it, and a focused field would bring up the phone's keyboard. */}
       <form class="event" tabIndex={-1} autofocus={isStored(event)} onSubmit={submit}>
         <ReadOnly reason={refusal} />
@@ -131,11 +126,7 @@ export function EventDialog({ form }: { readonly form: Form }) {
   );
 }
 
-function Fields({
-  form,
-  readOnly,
-  children,
-}: RenderableProps<{ readonly form: Form; readonly readOnly: boolean }>) {
+function Fields({ form, readOnly, children }: RenderableProps<{ readonly form: Form; readonly readOnly: boolean }>) {
   const value = valueIn(form);
   return (
     <>
@@ -159,12 +150,7 @@ function Fields({
           onChange={(repeat) => change({ repeat })}
         />
       </fieldset>
-      <Input
-        readOnly={readOnly}
-        label={words().place}
-        value={value.place}
-        onChange={(place) => change({ place })}
-      />
+      <Input readOnly={readOnly} label={words().place} value={value.place} onChange={(place) => change({ place })} />
       <label>
         {words().note}
         <textarea

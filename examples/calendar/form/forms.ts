@@ -72,11 +72,8 @@ export async function forget({ key }: Form): Promise<void> {
 
 async function load(): Promise<void> {
   const copies = await values<Form>(store);
-  for (const [key, text] of Object.entries(localStorage))
-    if (key.startsWith(prefix)) copies.push(JSON.parse(text));
-  const latest = new Map(
-    copies.sort((one, other) => one.version - other.version).map((form) => [form.key, form]),
-  );
+  for (const [key, text] of Object.entries(localStorage)) if (key.startsWith(prefix)) copies.push(JSON.parse(text));
+  const latest = new Map(copies.sort((one, other) => one.version - other.version).map((form) => [form.key, form]));
   unsavedForms.value = [...latest.values()].filter((form) => (form.user ?? user) === user);
 }
 

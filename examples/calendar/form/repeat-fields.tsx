@@ -76,8 +76,7 @@ export function RepeatFields(props: RepeatProps) {
 
 function Weekdays({ rule, day, onChange }: RepeatProps) {
   const chosen = partsOf(rule).BYDAY ?? weekdays[weekdayOf(day)]!;
-  const toggled = (code: string) =>
-    weekdays.filter((each) => chosen.includes(each) !== (each === code)).join();
+  const toggled = (code: string) => weekdays.filter((each) => chosen.includes(each) !== (each === code)).join();
   return (
     <fieldset class="views">
       <legend>{words().on}</legend>

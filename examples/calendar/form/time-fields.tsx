@@ -50,12 +50,7 @@ export function WhenFields({ value: { when, zone }, onChange }: TimeProps) {
         </p>
       )}
       {!allDay && (
-        <Choice
-          label={words().zone}
-          value={zone}
-          options={zones}
-          onChange={(next) => onChange({ zone: next })}
-        />
+        <Choice label={words().zone} value={zone} options={zones} onChange={(next) => onChange({ zone: next })} />
       )}
       {!allDay && zone && zone !== deviceZone && (
         <small>

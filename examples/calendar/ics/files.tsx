@@ -74,9 +74,7 @@ function eventsByUid(calendar: Calendar): ReadonlyMap<string, StoredEvent> {
     .filter((entry) => entry.kind === 'event')
     .filter((event) => event.cancelled || isEvent(event));
   return new Map(
-    events.flatMap((event) =>
-      plainEventsOf(event._id.slice(event._id.startsWith(prefix) ? prefix.length : 0), event),
-    ),
+    events.flatMap((event) => plainEventsOf(event._id.slice(event._id.startsWith(prefix) ? prefix.length : 0), event)),
   );
 }
 
@@ -129,12 +127,7 @@ export function IcsFiles() {
   };
   return (
     <div class="row">
-      <PlaceChoice
-        label={words().calendar}
-        among={places.all.value}
-        place={calendar}
-        onChange={places.choose}
-      />
+      <PlaceChoice label={words().calendar} among={places.all.value} place={calendar} onChange={places.choose} />
       <input ref={chooser} hidden type="file" accept=".ics,text/calendar" onChange={take} />
       <button type="button" disabled={!mayWrite} onClick={() => chooser.current?.click()}>
         <Upload aria-hidden="true" /> {words().bringIn}

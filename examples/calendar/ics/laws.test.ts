@@ -33,11 +33,7 @@ const rules = [
   'MONTHLY;BYDAY=MO,TU,WE,TH,FR;BYSETPOS=-1',
   'YEARLY;BYMONTH=3,10;BYDAY=4SA',
 ];
-const oddLines = [
-  'X-APPLE-STRUCTURED-LOCATION;X-TITLE=Lane 4\r\nTown:geo:52,0',
-  'ATTENDEE;CN="Ann',
-  'CREATED:soon',
-];
+const oddLines = ['X-APPLE-STRUCTURED-LOCATION;X-TITLE=Lane 4\r\nTown:geo:52,0', 'ATTENDEE;CN="Ann', 'CREATED:soon'];
 const digits = (time: string) => time.replace(/[-:]/g, '') + (time.includes('T') ? '00' : '');
 
 function diceOf(seed: number) {
@@ -66,14 +62,7 @@ function randomSeries(seed: number) {
     const minutes = pick(kind === ';VALUE=DATE' ? [1440, 2880] : [0, 45, 480, 1440]);
     const end = convert(addMinutes(inUtc(start), minutes), { from: 'UTC', to: zone });
     const length = pick([line('DTEND', end), `DURATION:PT${minutes}M`]);
-    return block(
-      'VEVENT',
-      'UID:a,b\\;c',
-      line('DTSTART', start),
-      length,
-      `SUMMARY:${title} ${minutes}`,
-      ...more,
-    );
+    return block('VEVENT', 'UID:a,b\\;c', line('DTSTART', start), length, `SUMMARY:${title} ${minutes}`, ...more);
   };
   const [rule, clock] = [pick(rules), pick(clocks)];
   const from = addDays('2027-02-20', pick([0, 1, 7, 8, 16, 28, 217, 238]));
@@ -104,10 +93,7 @@ function randomSeries(seed: number) {
       pick(['STATUS:CANCELLED', 'STATUS:CONFIRMED', 'STATUS:TENTATIVE']),
     );
   const changed = times.slice(2, pick([2, 3, 4]));
-  const outdated = [
-    eventAt(times[1]!, 'Old', 'RRULE:FREQ=DAILY'),
-    ...changed.map((time) => changeOf(time, 2)),
-  ];
+  const outdated = [eventAt(times[1]!, 'Old', 'RRULE:FREQ=DAILY'), ...changed.map((time) => changeOf(time, 2))];
   return { pick, isRefused, outdated, latest: [series, ...changed.map((time) => changeOf(time, 3))] };
 }
 
@@ -155,8 +141,6 @@ test.each(seeds.filter((seed) => !randomSeries(seed).isRefused))(
     const mails: string[] = [];
     for (const event of [...outdated, ...latest, pick(latest)])
       mails.splice(pick([...mails.keys(), mails.length]), 0, fileOf(...zones, event));
-    expect(shown((await imported(mails)).events), mails.join('\n')).toEqual(
-      expansionOf(fileOf(...zones, ...latest)),
-    );
+    expect(shown((await imported(mails)).events), mails.join('\n')).toEqual(expansionOf(fileOf(...zones, ...latest)));
   },
 );

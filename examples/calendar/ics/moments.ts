@@ -40,8 +40,7 @@ export function momentsOf(component: Component, name: string, findZone: ZoneFind
 export function timeIn(to: string | undefined, { time, zone }: Moment, doubt?: Doubt): string {
   const there = convert(time, { from: zone, to });
   if (there === time || !doubt) return there;
-  if (convert(there, { from: to, to: 'UTC' }) !== convert(time, { from: zone, to: 'UTC' }))
-    doubt('hour', there);
+  if (convert(there, { from: to, to: 'UTC' }) !== convert(time, { from: zone, to: 'UTC' })) doubt('hour', there);
   return there;
 }
 

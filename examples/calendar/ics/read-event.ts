@@ -3,16 +3,7 @@
 import ICAL from 'ical.js';
 import { type CalendarEvent, colours, type Details, type Exceptions } from '../events/event.ts';
 import { isRuleDay, isSeries } from '../events/occurrences.ts';
-import {
-  addDays,
-  addMinutes,
-  convert,
-  dayOf,
-  endsOf,
-  isAllDay,
-  minutesBetween,
-  movedTo,
-} from '../events/times.ts';
+import { addDays, addMinutes, convert, dayOf, endsOf, isAllDay, minutesBetween, movedTo } from '../events/times.ts';
 import { type Component, parameterOf } from './component.ts';
 import { type Moment, momentOf, momentsOf, timeIn, wholeDayOf } from './moments.ts';
 import { ruleOf } from './read-rule.ts';
@@ -50,9 +41,7 @@ export function atHome<T extends Details>(details: T, home: string): T {
   if (details.zone !== 'UTC') return details;
   const when = convert(details.when, { from: 'UTC', to: home });
   // One hour of the autumn is on the clocks twice, and only UTC tells which one is meant.
-  return convert(when, { from: home, to: 'UTC' }) === details.when
-    ? { ...details, when, zone: home }
-    : details;
+  return convert(when, { from: home, to: 'UTC' }) === details.when ? { ...details, when, zone: home } : details;
 }
 
 const timeOf = ({ when, zone }: Details, moment: Moment, doubt?: Doubt) =>
@@ -95,10 +84,7 @@ export function detailsOf(component: Component, source: Source): Details {
   };
 }
 
-function timesOf(
-  component: Component,
-  { findZone, zoneName, doubt }: Source,
-): Pick<Details, 'when' | 'zone'> {
+function timesOf(component: Component, { findZone, zoneName, doubt }: Source): Pick<Details, 'when' | 'zone'> {
   const [start, ...others] = momentsOf(component, 'DTSTART', findZone);
   if (!start || others.some(({ time }) => time !== start.time)) throw new Unreadable('damaged', 'DTSTART');
   const [given] = momentsOf(component, 'DTEND', findZone);
@@ -129,17 +115,12 @@ function endAfter({ time, zone }: Moment, component: Component, doubt: Doubt): M
   return { time: addMinutes(later, sign * (60 * hours + minutes)), zone: zone && 'UTC' };
 }
 
-function reminderOf(
-  alarm: Component,
-  { when, zone }: Pick<Details, 'when' | 'zone'>,
-  { home }: Source,
-): number[] {
+function reminderOf(alarm: Component, { when, zone }: Pick<Details, 'when' | 'zone'>, { home }: Source): number[] {
   const [trigger] = alarm.all('TRIGGER');
   // Apple marks "no reminder" with an alarm that does nothing.
   if (!trigger || !/\d/.test(trigger.value) || /NONE/i.test(alarm.raw('ACTION'))) return [];
   const [start, end] = endsOf(when);
-  if (!trigger.value.includes('P'))
-    return [minutesBetween(timeIn(zone ?? home, momentOf(trigger.value)), start)];
+  if (!trigger.value.includes('P')) return [minutesBetween(timeIn(zone ?? home, momentOf(trigger.value)), start)];
   const minutes = Math.round(ICAL.Duration.fromString(trigger.value).toSeconds() / 60);
   return [minutesBetween(parameterOf(trigger, 'RELATED') === 'END' ? end : start, start) - minutes];
 }

@@ -56,8 +56,7 @@ export function ruleOf(component: Component, details: Details): string | undefin
   const day = dayOf(start);
   const { BYHOUR, BYMINUTE, BYSECOND = '', ...parts } = partsOf(withParts(given, {}));
   const isAt = (part: string | undefined, digits: string) => !part || Number(part) === Number(digits);
-  const keepsTime =
-    isAt(BYHOUR, start.slice(11, 13)) && isAt(BYMINUTE, start.slice(14)) && !BYSECOND.includes(',');
+  const keepsTime = isAt(BYHOUR, start.slice(11, 13)) && isAt(BYMINUTE, start.slice(14)) && !BYSECOND.includes(',');
   if (!isFollowed(parts) || !(keepsTime || isAllDay(start))) throw new Unreadable('rule', given);
 
   let rule = withParts(

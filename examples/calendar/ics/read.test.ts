@@ -115,11 +115,7 @@ test.each([
       '02-01T11:00/02-01T12:00 | Tea, cake; <b> | one\nEND:VEVENT',
     ],
   ],
-  [
-    'Apple',
-    apple,
-    ['05-05/05-06', '09-01/09-02'].map((days) => `${days} | Fair | https://example.com/fair | 900`),
-  ],
+  ['Apple', apple, ['05-05/05-06', '09-01/09-02'].map((days) => `${days} | Fair | https://example.com/fair | 900`)],
   ['Nextcloud', nextcloud, ['03-20T21:00/03-21T05:00 | Shift | 10', '03-27T21:00/03-28T05:00 | Shift | 10']],
   ['Outlook', outlook('W. Europe Standard Time'), budget],
   ['Outlook with an invented zone', outlook('Customized Time Zone'), budget],
@@ -137,11 +133,7 @@ test.each([
   ['Apple in Seoul', '20270318T145959Z', '20270311'],
   ['Apple in Chicago', '20270319T045959Z', '20270311'],
 ])('a series of whole days keeps its days when %s gives midnight in UTC', async (_, until, left) => {
-  const lines = [
-    'DTSTART;VALUE=DATE:20270304',
-    `RRULE:FREQ=WEEKLY;BYDAY=TH,FR;UNTIL=${until}`,
-    `EXDATE:${left}`,
-  ];
+  const lines = ['DTSTART;VALUE=DATE:20270304', `RRULE:FREQ=WEEKLY;BYDAY=TH,FR;UNTIL=${until}`, `EXDATE:${left}`];
   const days = ['03-04', '03-05', '03-12', '03-18'].map((day) => `${day}/${day}`);
   expect(await agendaOf(fileOf(block('VEVENT', ...lines)))).toEqual(days);
 });
@@ -185,10 +177,7 @@ test.each([
   ['DTSTART;TZID=GMT+05:30:20270112T100000', '01-12T04:30/01-12T04:30'],
   ['DTSTART;TZID=/example.org/Tzfile/Europe/Berlin:20270712T100000', '07-12T08:00/07-12T08:00'],
   ['DTSTART;VALUE=DATE:20270112T120000', '01-12T12:00/01-12T12:00'],
-  [
-    'DTSTART;TZID=Europe/Berlin:20270328T023000|DTEND;TZID=Europe/Berlin:20270328T031500',
-    '03-28T01:30/03-28T01:30',
-  ],
+  ['DTSTART;TZID=Europe/Berlin:20270328T023000|DTEND;TZID=Europe/Berlin:20270328T031500', '03-28T01:30/03-28T01:30'],
   ['DTSTART;TZID=Europe/Berlin:20270327T120000|DURATION:P1D', '03-27T11:00/03-28T10:00'],
   [
     'DTSTART:20261229T100000|RRULE:freq=weekly;BYDAY=TU, WE;BYHOUR=10;COUNT=3;UNTIL=20280101;X-A=1',
@@ -240,12 +229,7 @@ test.each<[string, string[], string, string[]]>([
   ['a moved occurrence', [invitation, move], '01-12 01-20', []],
   ['the series of a moved occurrence', [move, invitation], '01-12 01-20', []],
   ['a cancelled occurrence', [invitation, mail('CANCEL', second)], '01-12', ['cancelled']],
-  [
-    'an occurrence that the series lacks',
-    [invitation, move.replace('0113', '0114')],
-    '01-12 01-13 01-20',
-    ['day'],
-  ],
+  ['an occurrence that the series lacks', [invitation, move.replace('0113', '0114')], '01-12 01-13 01-20', ['day']],
   ['a newer series', [invitation, move, invitation.replace('UID', 'SEQUENCE:2\r\nUID')], '01-12 01-13', []],
   ['the answer of a guest', [invitation, mail('REPLY', at)], '01-12 01-13', ['method']],
 ])('a later file brings %s', async (_, files, days, causes) => {

@@ -102,9 +102,7 @@ const timeAsText = (component: Component, name: string) =>
  */
 function messagesOf(uid: string, blocks: readonly Block[], doubt: Doubt): readonly Message[] {
   type Version = ReturnType<typeof versionOf>;
-  const versions = blocks
-    .map((block) => versionOf(block, doubt))
-    .sort((one, other) => one.sequence - other.sequence);
+  const versions = blocks.map((block) => versionOf(block, doubt)).sort((one, other) => one.sequence - other.sequence);
   const mains = versions.filter(({ usual }) => !usual);
   const latest = mains.at(-1);
   const seriesOf = ({ component, source, sequence, isCancelled }: Version) => ({
@@ -122,12 +120,10 @@ function messagesOf(uid: string, blocks: readonly Block[], doubt: Doubt): readon
       details: latest || details === 'deleted' ? details : atHome(details, source.home),
     });
   }
-  const suffixOf = ({ component }: Version) =>
-    ` ${timeAsText(component, 'DTSTART')} ${component.text('SUMMARY')}`;
+  const suffixOf = ({ component }: Version) => ` ${timeAsText(component, 'DTSTART')} ${component.text('SUMMARY')}`;
   const others = mains
     .filter(
-      (each) =>
-        !latest!.isCancelled && each.sequence === latest!.sequence && suffixOf(each) !== suffixOf(latest!),
+      (each) => !latest!.isCancelled && each.sequence === latest!.sequence && suffixOf(each) !== suffixOf(latest!),
     )
     .map((each) => ({ uid: uid + suffixOf(each), series: seriesOf(each), changes: new Map() }));
   return [...others, { uid, series: latest && seriesOf(latest), changes }];

@@ -6,8 +6,7 @@ import { type Update, updateFrom } from './update.ts';
 
 type Events = ReadonlyMap<string, CalendarEvent>;
 
-export const block = (name: string, ...lines: string[]) =>
-  [`BEGIN:${name}`, ...lines, `END:${name}`].join('\r\n');
+export const block = (name: string, ...lines: string[]) => [`BEGIN:${name}`, ...lines, `END:${name}`].join('\r\n');
 export const fileOf = (...lines: string[]) => block('VCALENDAR', 'VERSION:2.0', ...lines);
 export const period = (name: string, from: string, to: string, month: string) =>
   block(

@@ -71,12 +71,7 @@ function looseIn(present: Events): ReadonlyMap<string, Message['changes']> {
   return loose;
 }
 
-function writesOf(
-  { uid, series, changes }: Message,
-  present: Events,
-  loose: Message['changes'],
-  doubt: Doubt,
-): Writes {
+function writesOf({ uid, series, changes }: Message, present: Events, loose: Message['changes'], doubt: Doubt): Writes {
   const before = present.get(uid);
   const isNews = (sequence = 0, known: CalendarEvent | undefined) => {
     if (known && sequence < (known.sequence ?? 0)) doubt('older');
@@ -87,8 +82,7 @@ function writesOf(
     if (series.cancelled) doubt('cancelled');
     const earlier = [...(before ? changesIn(before, series) : []), ...loose.values()];
     const kept = earlier.filter(({ sequence }) => !series.cancelled && sequence > series.sequence!);
-    const isLeftOut = ({ usual }: Change) =>
-      series.exceptions?.[keyOf(series, usual, () => {})] === 'deleted';
+    const isLeftOut = ({ usual }: Change) => series.exceptions?.[keyOf(series, usual, () => {})] === 'deleted';
     const all = [...kept, ...changes.values()].map((change) =>
       isLeftOut(change) ? { ...change, details: 'deleted' as const } : change,
     );

@@ -14,10 +14,7 @@ export function writeIcs(events: ReadonlyMap<string, CalendarEvent>): string {
   const zones = new Set<string>();
   let firstDay = '9999';
   for (const [, event] of shown) {
-    for (const { zone, when } of [
-      event,
-      ...Object.keys(event.exceptions ?? {}).map((day) => detailsOn(event, day)),
-    ]) {
+    for (const { zone, when } of [event, ...Object.keys(event.exceptions ?? {}).map((day) => detailsOn(event, day))]) {
       if (!zone || zone === 'UTC' || isAllDay(when)) continue;
       zones.add(zone);
       if (when < firstDay) firstDay = dayOf(when);
@@ -62,10 +59,7 @@ function seriesOf(event: CalendarEvent, shared: readonly unknown[]): unknown[] {
     const usual = (name: string) => moment(name, endsOf(movedTo(event.when, day))[0], event.zone);
     if (!isRuleDay(event, day)) recurrence.push(usual('rdate'));
     if (event.exceptions![day] === 'deleted') recurrence.push(usual('exdate'));
-    else
-      changed.push(
-        componentOf(detailsOn(event, day), [...marks(event.sequences?.[day]), usual('recurrence-id')]),
-      );
+    else changed.push(componentOf(detailsOn(event, day), [...marks(event.sequences?.[day]), usual('recurrence-id')]));
   }
   return [componentOf(event, [...marks(), ...recurrence]), ...changed];
 }

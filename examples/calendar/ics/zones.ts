@@ -38,9 +38,7 @@ function zoneOf(name: string, definition: string | undefined, year: string): str
   const lines = definition.match(/^(BEGIN|END|TZOFFSET\w+|DTSTART|RRULE|RDATE)[;:].*/gim)!;
   const defined = new ICAL.Timezone(ICAL.Component.fromString(lines.join('\n')));
   // Steps of 100 days reach each day once, and most zones fail at the first ones.
-  const noons = Array.from({ length: 367 }, (_, index) =>
-    addDays(`${year}-01-01T12:00:00`, (index * 100) % 367),
-  );
+  const noons = Array.from({ length: 367 }, (_, index) => addDays(`${year}-01-01T12:00:00`, (index * 100) % 367));
   const agrees = (zone: string, time: string) =>
     Temporal.PlainDateTime.from(time).toZonedDateTime(zone).offsetNanoseconds / 1e9 ===
     defined.utcOffset(ICAL.Time.fromDateTimeString(time));
@@ -53,11 +51,7 @@ export function byName(name: string): string | undefined {
   const [ofWindows] = findIana(name.replace(/.*\b(\w+) Time \(US.*/, '$1 Standard Time'), '001');
   // Thunderbird and Evolution put a path before the name.
   const tails = name.split('/').map((_, index, steps) => steps.slice(index).join('/'));
-  for (const zone of hours
-    ? [`${sign}${hours.padStart(2, '0')}:${minutes}`]
-    : ofWindows
-      ? [ofWindows]
-      : tails) {
+  for (const zone of hours ? [`${sign}${hours.padStart(2, '0')}:${minutes}`] : ofWindows ? [ofWindows] : tails) {
     try {
       return Temporal.Now.zonedDateTimeISO(zone).timeZoneId;
     } catch {
@@ -74,11 +68,7 @@ export function definitionOf(zone: string, firstDay: string): unknown[] {
   const periods = [];
   const lastYear = Math.max(new Date().getFullYear(), Number(firstDay.slice(0, 4))) + yearsAhead;
   let before = Temporal.PlainDate.from(firstDay).with({ month: 1, day: 1 }).toZonedDateTime(zone);
-  for (
-    let at: typeof before | null = before;
-    at && at.year <= lastYear;
-    at = at.getTimeZoneTransition('next')
-  ) {
+  for (let at: typeof before | null = before; at && at.year <= lastYear; at = at.getTimeZoneTransition('next')) {
     const start = at.withTimeZone('UTC').add({ nanoseconds: before.offsetNanoseconds }).toPlainDateTime();
     const properties = [
       ['dtstart', {}, 'date-time', start.toString()],

@@ -44,9 +44,7 @@ export function Grid({ view, day, items }: GridProps) {
     // One event too many makes the link "More". Long events are needed on their other days.
     const drawn = items.filter(
       ({ local }, index) =>
-        view === 'week' ||
-        dayOf(endsOf(local)[1]) > startOf(index) ||
-        startOf(index - rowsMax - 1) !== startOf(index),
+        view === 'week' || dayOf(endsOf(local)[1]) > startOf(index) || startOf(index - rowsMax - 1) !== startOf(index),
     );
     const made = calendar.current!;
     made.batchRendering(() => {

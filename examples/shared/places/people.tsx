@@ -45,9 +45,7 @@ export function People<T extends object>({ place }: { place: Place<T> }) {
               <IconButton
                 icon={X}
                 label={words().remove(name)}
-                onClick={() =>
-                  confirm(words().reallyRemove(name)) && change(() => database.setRight(name, 'none'))
-                }
+                onClick={() => confirm(words().reallyRemove(name)) && change(() => database.setRight(name, 'none'))}
               />
             )}
           </li>
@@ -57,11 +55,7 @@ export function People<T extends object>({ place }: { place: Place<T> }) {
             <small>
               {words().unused(new Date(expires).toLocaleDateString(language.value))} · {words().rights[right]}
             </small>
-            <IconButton
-              icon={X}
-              label={words().withdraw}
-              onClick={() => change(() => database.withdraw(id))}
-            />
+            <IconButton icon={X} label={words().withdraw} onClick={() => change(() => database.withdraw(id))} />
           </li>
         ))}
       </ul>
@@ -81,24 +75,17 @@ export function People<T extends object>({ place }: { place: Place<T> }) {
           </button>
         </div>
       )}
-      {latest && invitations?.some(({ id }) => id === latest.id) && (
-        <Link key={latest.id} code={latest.code} />
-      )}
+      {latest && invitations?.some(({ id }) => id === latest.id) && <Link key={latest.id} code={latest.code} />}
       {problem}
       <div class="row">
-        <button
-          type="button"
-          onClick={() => confirm(words().reallyLeave(label)) && run(() => database.leave())}
-        >
+        <button type="button" onClick={() => confirm(words().reallyLeave(label)) && run(() => database.leave())}>
           {words().leave}
         </button>
         {place.right.value === 'manage' && (
           <button
             type="button"
             class="danger"
-            onClick={() =>
-              confirm(words().reallyDelete(label)) && run(() => tercet.deleteDatabase(place.key))
-            }
+            onClick={() => confirm(words().reallyDelete(label)) && run(() => tercet.deleteDatabase(place.key))}
           >
             {words().delete}
           </button>

@@ -68,8 +68,7 @@ export function openPlaces<T extends object>(
   const find = (key: string | null) => all.value.find((place) => place.key === key);
   const isLoaded = signal(false);
   effect(() => {
-    if (shared.value && [...fixed, ...all.value].every((place) => place.isLoaded.value))
-      isLoaded.value = true;
+    if (shared.value && [...fixed, ...all.value].every((place) => place.isLoaded.value)) isLoaded.value = true;
   });
   void follow();
   return {

@@ -6,10 +6,8 @@ export const words = dictionary({
     place: 'Place',
     kinds: { private: 'Private', shared: 'Shared', common: 'Everybody', userdb: 'Private (earlier)' },
     seenBy: {
-      private:
-        'This place is yours. Only the admins of the server, and people whom they let in, can see it too.',
-      userdb:
-        'This place is yours. Only the admins of the server, and people whom they let in, can see it too.',
+      private: 'This place is yours. Only the admins of the server, and people whom they let in, can see it too.',
+      userdb: 'This place is yours. Only the admins of the server, and people whom they let in, can see it too.',
       common: 'All people who use this server see this place.',
     },
     rights: { read: 'May read', write: 'May edit', manage: 'May edit and invite' },

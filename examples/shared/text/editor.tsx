@@ -22,16 +22,7 @@ interface EditorProps {
   readonly view: RefObject<EditorView>;
 }
 
-export function Editor({
-  shared,
-  awareness,
-  label,
-  hint,
-  isReadOnly,
-  takesFocus,
-  extension,
-  view,
-}: EditorProps) {
+export function Editor({ shared, awareness, label, hint, isReadOnly, takesFocus, extension, view }: EditorProps) {
   const place = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const extensions = [

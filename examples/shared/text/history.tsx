@@ -14,10 +14,7 @@ interface HistoryProps {
 }
 
 export function History({ open: { text, state }, isReadOnly, onRestored }: HistoryProps) {
-  const versions = useMemo(
-    () => text.versions().map((each, at) => ({ ...each, number: at + 1 })),
-    [state.value],
-  );
+  const versions = useMemo(() => text.versions().map((each, at) => ({ ...each, number: at + 1 })), [state.value]);
   const [chosen, choose] = useState<number>();
   const [other, compareWith] = useState<number>();
   const version = chosen ?? versions.length;

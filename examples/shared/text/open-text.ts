@@ -53,10 +53,7 @@ function dropClashesWhileTyping({ doc, shared }: SharedText, isOnline: () => boo
 }
 
 /** Undefined until the document has been read from the disk. */
-export function useText<T extends TextMembers>(
-  collection: Collection<T>,
-  id: string,
-): OpenText<T> | undefined {
+export function useText<T extends TextMembers>(collection: Collection<T>, id: string): OpenText<T> | undefined {
   const [open, setOpen] = useState<OpenText<T>>();
   useLayoutEffect(() => {
     const opening = openText(collection, id);

@@ -28,8 +28,7 @@ export class Faults {
         return;
       case 'resume':
       case 'restart':
-        if (action.kind === 'restart' || this.status(action.node) === 'paused')
-          this.#stopped.delete(action.node);
+        if (action.kind === 'restart' || this.status(action.node) === 'paused') this.#stopped.delete(action.node);
         return;
       case 'cut':
       case 'mend':
@@ -83,10 +82,7 @@ export class Faults {
     };
   }
 
-  #setLine(
-    { from, isOneWay, to }: { from: string; to: string; isOneWay?: boolean },
-    id: number | undefined,
-  ): void {
+  #setLine({ from, isOneWay, to }: { from: string; to: string; isOneWay?: boolean }, id: number | undefined): void {
     if (from === to) return;
     if (id === undefined) this.#cuts.delete(`${from}>${to}`);
     else this.#cuts.set(`${from}>${to}`, { from, to, id: this.cutBy(from, to) ?? id });

@@ -35,8 +35,7 @@ export class History {
 
   causes(id: number): readonly Happening[] {
     const chain: Happening[] = [];
-    for (let next = this.events[id]; next !== undefined; next = this.events[next.cause ?? -1])
-      chain.push(next);
+    for (let next = this.events[id]; next !== undefined; next = this.events[next.cause ?? -1]) chain.push(next);
     return chain;
   }
 

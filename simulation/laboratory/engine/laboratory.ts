@@ -42,9 +42,7 @@ export class Laboratory {
   act(given: Action, by: HappeningOf<'acted'>['by']): number {
     const before = this.history.present;
     // The last N counts for the whole run, so an earlier action may name more replicas than there are.
-    const action = inOneOrder(
-      given.kind === 'quorum' ? { ...given, ...quorumWithin(before.quorum!.n, given) } : given,
-    );
+    const action = inOneOrder(given.kind === 'quorum' ? { ...given, ...quorumWithin(before.quorum!.n, given) } : given);
     const id = this.#recorder.record({ kind: 'acted', action, by });
     this.#recorder.because(id, () => {
       if ('client' in action) return this.#request(action, id);
@@ -81,8 +79,7 @@ export class Laboratory {
     const { client, document = this.setup.document } = given;
     const node = namesOf(this.setup, 'phone').includes(client) ? client : given.node;
     const { quorum } = this.history.present;
-    const after =
-      given.kind === 'read' && given.consistency === 'session' ? this.#positions.get(client) : undefined;
+    const after = given.kind === 'read' && given.consistency === 'session' ? this.#positions.get(client) : undefined;
     const request: Asked = {
       ...given,
       asked,

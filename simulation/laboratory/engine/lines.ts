@@ -62,10 +62,7 @@ export class Lines {
         const more = (slowMs[from.name] ?? 0) + (slowMs[to.name] ?? 0);
         const condition = { ...calmLink, delayMsMin: least + more, delayMsMax: most + more };
         const isCut = cuts.some((cut) => cut.from === from.name && cut.to === to.name);
-        for (const network of [
-          this.#own,
-          from.kind === 'node' && to.kind === 'node' ? this.#ofNodes : undefined,
-        ]) {
+        for (const network of [this.#own, from.kind === 'node' && to.kind === 'node' ? this.#ofNodes : undefined]) {
           network?.setCondition(from.name, to.name, condition);
           network?.setCut(from.name, to.name, isCut);
         }

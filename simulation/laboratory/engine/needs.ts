@@ -69,12 +69,10 @@ function forLeader(history: History, place: string): Wait {
   const nodes = votersOf(history);
   const count = majorityOf(nodes);
   const last = events.findLast((one) => one.kind === 'changed' && one.state.role === 'leader');
-  const ofLast =
-    last?.kind === 'changed' ? quorum(history, 'election', last.node, { count, among: nodes }).faults : [];
+  const ofLast = last?.kind === 'changed' ? quorum(history, 'election', last.node, { count, among: nodes }).faults : [];
   if (setup.settings.isAppointed) return { need: 'appointment', place, faults: ofLast };
   const votes = (voter: string, candidate: string) =>
-    faultsBetween(history, voter, candidate).length === 0 &&
-    !isAhead(present.nodes[voter]!, present.nodes[candidate]!);
+    faultsBetween(history, voter, candidate).length === 0 && !isAhead(present.nodes[voter]!, present.nodes[candidate]!);
   const canWin = (candidate: string) => nodes.filter((voter) => votes(voter, candidate)).length >= count;
   const faults = nodes.some(canWin) ? ofLast : faultsAmongNodes(history);
   return { need: 'election', place, share: { count, of: nodes.length }, faults };

@@ -87,10 +87,8 @@ export class Recorder implements Observer {
     const sent = reason === undefined ? this.record(occurrence) : this.#add(occurrence, reason);
     const cutAtStart = faults.cutBy(from, to);
     return (deliver) => {
-      if (deliver === undefined)
-        this.#add({ kind: 'lost', sent, reason: 'cut' }, cutAtStart ?? faults.cutBy(from, to));
-      else if (faults.status(to) === 'down')
-        this.#add({ kind: 'lost', sent, reason: 'down' }, faults.stoppedBy(to));
+      if (deliver === undefined) this.#add({ kind: 'lost', sent, reason: 'cut' }, cutAtStart ?? faults.cutBy(from, to));
+      else if (faults.status(to) === 'down') this.#add({ kind: 'lost', sent, reason: 'down' }, faults.stoppedBy(to));
       else {
         const id = this.#add({ kind: 'arrived', sent }, sent);
         this.#under({ node: to, isRoutine: message.topic === 'routine', id: () => id }, deliver);

@@ -48,8 +48,7 @@ export type Asked = Request & {
   readonly after?: number;
 };
 
-export type Result = Pick<Told, 'outcome'> &
-  Partial<Pick<Told, 'values' | 'copies'>> & { readonly position?: number };
+export type Result = Pick<Told, 'outcome'> & Partial<Pick<Told, 'values' | 'copies'>> & { readonly position?: number };
 export type Reply = (result: Result) => void;
 
 /** Slow enough to be seen beside a message. */

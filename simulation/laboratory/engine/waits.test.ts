@@ -26,10 +26,7 @@ describe('the waits of a request', () => {
   const kill = (ms: number, node: string): [number, Action] => [ms, { kind: 'kill', node }];
 
   it('lead from a waiting and from a refused read to the dead nodes', async () => {
-    const run = await played('free-play', 0, kill(900, 'n2'), kill(900, 'n3'), kill(900, 'n4'), [
-      2_000,
-      read,
-    ]);
+    const run = await played('free-play', 0, kill(900, 'n2'), kill(900, 'n3'), kill(900, 'n4'), [2_000, read]);
     expect(told(run, 0)).toEqual(['minsu request: ']);
     expect(told(run, 100)).toEqual(['n1 election: kill n2, kill n3, kill n4']);
     expect(answers(run)[0]!.outcome).toBe('refused');
@@ -38,14 +35,10 @@ describe('the waits of a request', () => {
 
   it('blame a dead follower for a synchronous write only', async () => {
     const writing = (ack: 'sync' | 'semi-sync') =>
-      played(
-        'appointed-leader',
-        0,
-        [100, { kind: 'leave' }],
-        [100, { kind: 'promote', node: 'n1' }],
-        kill(900, 'n3'),
-        [1_000, { ...write, ack }],
-      );
+      played('appointed-leader', 0, [100, { kind: 'leave' }], [100, { kind: 'promote', node: 'n1' }], kill(900, 'n3'), [
+        1_000,
+        { ...write, ack },
+      ]);
     expect(told(await writing('sync'), 50)).toEqual(['n1 copies: kill n3']);
     expect(told(await writing('semi-sync'), 10)).toEqual(['n1 copies: ']);
   });
@@ -74,19 +67,9 @@ function randomRequest(random: SeededRandom, setup: Setup): Request {
 }
 
 /** Asks when the cluster has settled after the faults. */
-function underFaults(
-  story: Story,
-  seed: number,
-  faults: readonly Action[],
-  requests: readonly Request[],
-): Run {
-  const timed = (at: number, actions: readonly Action[]) =>
-    actions.map((action): TimedAction => ({ at, action }));
-  const actions = [
-    ...timed(0, [{ kind: 'leave' }]),
-    ...timed(second, faults),
-    ...timed(3 * second, requests),
-  ];
+function underFaults(story: Story, seed: number, faults: readonly Action[], requests: readonly Request[]): Run {
+  const timed = (at: number, actions: readonly Action[]) => actions.map((action): TimedAction => ({ at, action }));
+  const actions = [...timed(0, [{ kind: 'leave' }]), ...timed(second, faults), ...timed(3 * second, requests)];
   return story.play({ seed, actions });
 }
 
@@ -122,7 +105,6 @@ describe.each([
 /** The fault swallowed a message, or a message went to the node that it had stopped. */
 function wasFelt(run: Run, fault: number): boolean {
   const action = actionOf(run, fault);
-  if (action.kind !== 'kill' && action.kind !== 'pause')
-    return all(run, 'lost').some(({ cause }) => cause === fault);
+  if (action.kind !== 'kill' && action.kind !== 'pause') return all(run, 'lost').some(({ cause }) => cause === fault);
   return all(run, 'sent').some(({ id, to }) => id > fault && to === action.node);
 }

@@ -81,9 +81,7 @@ class Journey {
     const same = this.#waits.find(
       (one) => one.need === wait.need && one.place === wait.place && one.peer === wait.peer,
     );
-    const faults = [...new Set([...(same?.faults ?? []), ...wait.faults])].sort(
-      (left, right) => left - right,
-    );
+    const faults = [...new Set([...(same?.faults ?? []), ...wait.faults])].sort((left, right) => left - right);
     this.#waits = [...this.#waits.filter((one) => one !== same), { ...wait, faults }];
   }
 

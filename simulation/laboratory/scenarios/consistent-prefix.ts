@@ -77,10 +77,7 @@ function* withoutLeader(run: Director): Waiting {
       'A solution to nothing',
       'Jiyeong found the solution, looked for the riddle, and got nothing. She sees an effect without its cause.',
     ],
-    ko: [
-      '문제 없는 정답',
-      '정답을 본 지영이 수수께끼를 찾았지만 아무것도 없습니다. 원인은 없고 결과만 보입니다.',
-    ],
+    ko: ['문제 없는 정답', '정답을 본 지영이 수수께끼를 찾았지만 아무것도 없습니다. 원인은 없고 결과만 보입니다.'],
     before: [
       { told: 'jiyeong', values: [solution] },
       { told: 'jiyeong', outcome: 'ok', values: [] },

@@ -121,10 +121,7 @@ function* withOneLeader(run: Director): Waiting {
 
 function* withManyLeaders(run: Director): Waiting {
   run.chapter({
-    en: [
-      'Three leaders',
-      'Each city has a leader of its own. Minsu writes “Sokcho”, and the others copy it.',
-    ],
+    en: ['Three leaders', 'Each city has a leader of its own. Minsu writes “Sokcho”, and the others copy it.'],
     ko: ['리더가 셋입니다', '도시마다 리더가 있습니다. 민수가 ‘속초’를 쓰면 다른 도시에서 복제해 갑니다.'],
     now: each(run.nodes, { role: 'leader' }),
     after: [each(run.nodes, { values: ['Sokcho'] })],

@@ -23,9 +23,7 @@ const question: QuestionWords = {
 };
 
 function committed(run: Director, node: string, command: string): Waiting<string> {
-  return run.first([node], ({ log = [] }) =>
-    log.some(({ isCommitted, value }) => isCommitted && value === command),
-  );
+  return run.first([node], ({ log = [] }) => log.some(({ isCommitted, value }) => isCommitted && value === command));
 }
 
 function* script(run: Director): Waiting {
@@ -98,10 +96,7 @@ function* script(run: Director): Waiting {
     ],
     now: [{ node: leader, committed: 'prepare close succeed' }],
     after: [
-      [
-        ...each([one, other], { values: ['Jeju'] }),
-        { arrived: 'forward', from: other, to: leader, values: ['Busan'] },
-      ],
+      [...each([one, other], { values: ['Jeju'] }), { arrived: 'forward', from: other, to: leader, values: ['Busan'] }],
     ],
   });
   const { ms } = yield* run.answer(asked);

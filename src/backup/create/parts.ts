@@ -25,9 +25,7 @@ export interface Gathered {
   readonly gaps: BackupGaps;
 }
 
-type Fetched =
-  | { readonly kind: 'answered' | 'deleted' }
-  | { readonly kind: 'failed'; readonly reason: string };
+type Fetched = { readonly kind: 'answered' | 'deleted' } | { readonly kind: 'failed'; readonly reason: string };
 
 export class BackupParts {
   readonly #node: RunningNode;
@@ -59,8 +57,7 @@ export class BackupParts {
     for (const database of [...this.#gaps.awaited.keys()]) {
       const fetched = await this.#fetch(database);
       if (fetched.kind === 'deleted') deleted.push(database);
-      if (fetched.kind === 'failed')
-        lacks.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
+      if (fetched.kind === 'failed') lacks.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
     }
     if (only !== undefined && this.#databases === 0)
       throw new RunningNodeError(
@@ -101,9 +98,7 @@ export class BackupParts {
       if (error.status === 404 && error.answer?.subcode === 'no_database') return { kind: 'deleted' };
       const isBegun = !this.#gaps.awaited.has(database);
       if (this.#part.lines > 0)
-        await this.#endPart(
-          isBegun ? [{ lacks: `the rest of ${database}: ${error.message}`, database }] : [],
-        );
+        await this.#endPart(isBegun ? [{ lacks: `the rest of ${database}: ${error.message}`, database }] : []);
       return isBegun ? { kind: 'answered' } : { kind: 'failed', reason: error.message };
     }
   }

@@ -74,11 +74,8 @@ export async function checkRestore(
 /** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
 async function requireUpgraded(node: RunningNode): Promise<void> {
   const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
-  const older = nodes
-    .filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? ''))
-    .map(({ name }) => name);
-  if (older.length > 0)
-    throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+  const older = nodes.filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? '')).map(({ name }) => name);
+  if (older.length > 0) throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {

@@ -78,9 +78,7 @@ export class RestoringDatabase {
 
   async take({ kind, text }: BackupLine): Promise<void> {
     if (kind === 'data')
-      return this.#last?.contents.add(
-        Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'),
-      );
+      return this.#last?.contents.add(Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'));
     await this.#finishLast();
     if (kind === 'attachments') this.#details = JSON.parse(text) as LeafDetails;
     else if (kind === 'doc') {
@@ -142,8 +140,7 @@ export class RestoringDatabase {
     const edits: (Waiting & Judged)[] = [];
     for (const [at, document] of batch.entries()) {
       const first = before?.[at];
-      const wanted =
-        first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
+      const wanted = first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
       // The tombstone of a merged branch is no leaf that the operator knows of.
       if (refusals[at] === undefined && hasDerivedForm(document.revision as Revision)) continue;
       if (wanted === undefined) this.#note(document.id, first?.fate ?? 'restored', refusals[at]);
@@ -187,10 +184,7 @@ export class RestoringDatabase {
     const { _id } = JSON.parse(text) as { readonly _id: string };
     const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
     if (!this.#isNew && (await unlessMissing(call(this.#node, 'GET', path))) !== undefined) return;
-    const [refusal] = await this.#requests.write(
-      [{ text, attachments: [], contents: Buffer.alloc(0) }],
-      'revisions',
-    );
+    const [refusal] = await this.#requests.write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
     if (refusal !== undefined) this.#note(_id, 'refused', refusal);
   }
 }
@@ -225,9 +219,7 @@ async function make(node: RunningNode, options: RestoringOptions): Promise<Made>
       `The rule and the quota of the template of ${settings.database} do not apply to it, so it merges no conflicts.`,
     );
   if (isNew && lacks === undefined && Number(replication.n) > Number(settings.replication?.n))
-    notes.push(
-      `It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`,
-    );
+    notes.push(`It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
   // An admin's app may have created a replaced database again, before this command did.
   const inUse = isNew || replaces ? undefined : await securityInUse(node, name);
   if (inUse === undefined) {

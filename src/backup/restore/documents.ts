@@ -13,15 +13,7 @@
 import { call } from '../../admin/database-calls.ts';
 import type { RunningNode } from '../../admin/running-node.ts';
 
-export type Fate =
-  | 'restored'
-  | 'unchanged'
-  | 'newer'
-  | 'deleted'
-  | 'revived'
-  | 'overwritten'
-  | 'conflict'
-  | 'refused';
+export type Fate = 'restored' | 'unchanged' | 'newer' | 'deleted' | 'revived' | 'overwritten' | 'conflict' | 'refused';
 export type Fates = Map<Fate, number>;
 
 export interface BackedUpAttachment {
@@ -142,9 +134,7 @@ async function winnersOf(
   }>(node, 'POST', `${path}/_all_docs`, { keys });
   return new Map(
     rows.flatMap(({ id, value }) =>
-      id === undefined || !value
-        ? []
-        : [[id, { revision: value.rev, deleted: value.deleted === true }] as const],
+      id === undefined || !value ? [] : [[id, { revision: value.rev, deleted: value.deleted === true }] as const],
     ),
   );
 }

@@ -40,10 +40,7 @@ export class RestoreNotes {
     });
     type Listed = { readonly rows: readonly { readonly id: string; readonly doc: Note }[] };
     const { rows } = await call<Listed>(node, 'GET', `/_users/_local_docs?${query}`);
-    return new RestoreNotes(
-      node,
-      new Map(rows.map(({ doc, id }) => [id.slice(restoreNotePrefix.length), doc])),
-    );
+    return new RestoreNotes(node, new Map(rows.map(({ doc, id }) => [id.slice(restoreNotePrefix.length), doc])));
   }
 
   /** The databases that earlier restores have left unfinished. */
@@ -96,8 +93,6 @@ export class RestoreNotes {
   }
 
   async #send(method: 'PUT' | 'DELETE', database: string, note?: Note): Promise<void> {
-    await unlessMissing(
-      call(this.#node, method, `/_users/${documentPath(restoreNotePrefix + database)}`, note),
-    );
+    await unlessMissing(call(this.#node, method, `/_users/${documentPath(restoreNotePrefix + database)}`, note));
   }
 }

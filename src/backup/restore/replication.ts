@@ -37,10 +37,7 @@ export async function create(node: RunningNode, name: string, { owners: _, ...wi
   const attempts: readonly (readonly [Replication, string?])[] = [
     [wished],
     ...(n === undefined ? [] : [[uncounted, 'It has the usual numbers of replicas'] as const]),
-    [
-      { strategy, resolver },
-      `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`,
-    ],
+    [{ strategy, resolver }, `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`],
   ];
   let refusal: RunningNodeError | undefined;
   for (const [replication, what] of attempts) {
@@ -64,10 +61,7 @@ export async function changedSettings(
   wished: Replication,
 ): Promise<string | undefined> {
   // A replacement is also the remedy for a database that is missing, or whose owners are.
-  const present = await unlessRefused(
-    [404, 503],
-    node.json<Replication>('GET', `${path}/_replication`, { timeoutMs }),
-  );
+  const present = await unlessRefused([404, 503], node.json<Replication>('GET', `${path}/_replication`, { timeoutMs }));
   if (present === undefined) return undefined;
   const names = present.strategy === wished.strategy ? Object.keys(wished) : ['strategy'];
   const changes = names

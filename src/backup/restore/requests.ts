@@ -110,9 +110,7 @@ export class RestoreRequests {
     // A slow line needs a millisecond for a hundred bytes.
     const timeoutMs = callMsMax + Math.ceil(content.size / 100);
     try {
-      return await patiently(() =>
-        this.#node.json<Answer>(method, `${this.#path}/_restore`, { content, timeoutMs }),
-      );
+      return await patiently(() => this.#node.json<Answer>(method, `${this.#path}/_restore`, { content, timeoutMs }));
     } catch (error) {
       throw error instanceof RunningNodeError && error.status === 405 ? olderRelease(error) : error;
     }

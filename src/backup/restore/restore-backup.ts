@@ -57,8 +57,7 @@ export async function restoreBackup(
  */
 function inRounds(names: readonly string[]): readonly (readonly string[])[] {
   const last = ['_replicator', templatesDatabase].find((name) => names.includes(name));
-  if (names.length > 1 && last !== undefined)
-    return [...inRounds(names.filter((name) => name !== last)), [last]];
+  if (names.length > 1 && last !== undefined) return [...inRounds(names.filter((name) => name !== last)), [last]];
   // The name of such a database ends in hex digits, whatever its prefix is.
   if (!names.includes('_users') || !names.some((name) => /[0-9a-f]{2}$/.test(name))) return [names];
   return [names.filter((name) => name !== '_users'), ['_users']];

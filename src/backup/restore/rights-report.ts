@@ -31,8 +31,7 @@ export class RightsReport {
     if (!id.startsWith(userIdPrefix)) return;
     const name = id.slice(userIdPrefix.length);
     if (fate === 'revived') this.revivedAccounts.push(name);
-    else if (fate === 'restored' || fate === 'overwritten' || fate === 'conflict')
-      this.changedAccounts.add(name);
+    else if (fate === 'restored' || fate === 'overwritten' || fate === 'conflict') this.changedAccounts.add(name);
   }
 
   /** The deletion of an account has taken it out of its shared databases, which a restore of `_users` alone does not read. */
@@ -44,9 +43,7 @@ export class RightsReport {
       const people = [...rightsIn(backedUp, 'names').keys()].filter((name) => revived.has(name));
       if (people.length === 0 || seen.has(database)) continue;
       const now = await securityOf(node, database);
-      this.databases.push(
-        now ? { kind: 'kept', database, now, backedUp } : { kind: 'missing', database, people },
-      );
+      this.databases.push(now ? { kind: 'kept', database, now, backedUp } : { kind: 'missing', database, people });
     }
   }
 }

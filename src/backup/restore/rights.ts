@@ -111,8 +111,7 @@ export class RestoredRights {
     if (!this.#isMarked) return;
     const present = await securityOf(this.#node, this.#name);
     // An admin may have changed the rights meanwhile. A node that lags behind may still show those of the creation.
-    if (present !== undefined && !isDeepStrictEqual(present, adminsOnly))
-      this.#security = withoutMark(present);
+    if (present !== undefined && !isDeepStrictEqual(present, adminsOnly)) this.#security = withoutMark(present);
     await this.#put(this.#security);
   }
 
@@ -140,8 +139,7 @@ async function rightsToKeep(
   present: SecurityObject,
   saved: SecurityObject | undefined,
 ): Promise<SecurityObject> {
-  const isBare =
-    saved !== undefined && !isDeepStrictEqual(saved, present) && (await isAsCreated(node, name, present));
+  const isBare = saved !== undefined && !isDeepStrictEqual(saved, present) && (await isAsCreated(node, name, present));
   return isBare ? saved : withoutMark(present);
 }
 
@@ -154,11 +152,7 @@ export async function securityInUse(node: RunningNode, name: string): Promise<Se
 /** Whether the database has no document, and only admins may use it. */
 async function isAsCreated(node: RunningNode, name: string, security: SecurityObject): Promise<boolean> {
   if (!isDeepStrictEqual(security, adminsOnly)) return false;
-  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(
-    node,
-    'GET',
-    pathOf(name),
-  );
+  const { doc_count, doc_del_count } = await call<Readonly<Record<string, unknown>>>(node, 'GET', pathOf(name));
   return doc_count === 0 && doc_del_count === 0;
 }
 

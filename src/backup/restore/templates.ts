@@ -16,9 +16,7 @@ import type { DatabaseSettings, Replication } from '../format/lines.ts';
 export function templateOf({ database, security }: DatabaseSettings, name = database): string | undefined {
   // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
   const user = security?.members.names.find((member) => isNamedAfter(database, member));
-  const prefix = user
-    ? database.slice(0, -databaseOf('', user).length)
-    : perUserSettings.database_prefix.standard;
+  const prefix = user ? database.slice(0, -databaseOf('', user).length) : perUserSettings.database_prefix.standard;
   return parseSharedName(name)?.template ?? (userOf(prefix, name) === undefined ? undefined : userTemplate);
 }
 
@@ -42,18 +40,12 @@ function merges({ resolver }: Replication): boolean {
  * For one database of a backup whose template of users has a validation function. A cluster that never had this template
  * would merge the conflicts that the function keeps open. @throws OptionsError
  */
-export async function requireUserTemplate(
-  node: RunningNode,
-  original: DatabaseSettings,
-  name: string,
-): Promise<void> {
+export async function requireUserTemplate(node: RunningNode, original: DatabaseSettings, name: string): Promise<void> {
   if (templateOf(original, name) !== userTemplate || !merges(original.replication ?? {})) return;
   // A template that an admin has deleted has a value too.
   const keys = encodeURIComponent(JSON.stringify([`_design/${userTemplate}`]));
   type Listed = { readonly rows: readonly { readonly value?: object }[] };
-  const listed = await unlessMissing(
-    call<Listed>(node, 'GET', `/${templatesDatabase}/_all_docs?keys=${keys}`),
-  );
+  const listed = await unlessMissing(call<Listed>(node, 'GET', `/${templatesDatabase}/_all_docs?keys=${keys}`));
   if (listed?.rows[0]?.value === undefined)
     throw new OptionsError(
       `Restore ${templatesDatabase} first: without the validation function of its template, ${name} would merge conflicts that have to stay open.`,

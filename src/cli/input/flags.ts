@@ -31,11 +31,7 @@ export type FlagsRead =
  * @param names the operands of the command, as the help text writes them
  * @throws OptionsError for an unknown flag, a missing value or operand, or one too many
  */
-export function readFlags(
-  table: FlagTable,
-  argv: readonly string[],
-  names: readonly string[] = [],
-): FlagsRead {
+export function readFlags(table: FlagTable, argv: readonly string[], names: readonly string[] = []): FlagsRead {
   const values = new Map<string, readonly string[]>();
   const operands: string[] = [];
   for (let index = 0; index < argv.length; index += 1) {
@@ -86,9 +82,7 @@ export function unknown(what: string, name: string, known: readonly string[]): O
 
 /** The help text of a command: its usage, what it does, its flags. */
 export function helpText(usage: string, story: string, table: FlagTable, closing = ''): string {
-  const left = Object.entries(table).map(
-    ([name, { value }]) => `  --${name}${value === undefined ? '' : ` ${value}`}`,
-  );
+  const left = Object.entries(table).map(([name, { value }]) => `  --${name}${value === undefined ? '' : ` ${value}`}`);
   const width = Math.max(...left.map((text) => text.length)) + 2;
   const rows = Object.values(table).map(({ help }, index) => {
     const [first, ...more] = help.split('\n');

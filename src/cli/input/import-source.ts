@@ -37,9 +37,7 @@ export async function openImportSource(path: string): Promise<ImportSource> {
   return {
     bytes: bytes(),
     done: () =>
-      found?.size
-        ? `${Math.floor((100 * length) / found.size)} % read`
-        : `${Math.floor(length / 1e6)} MB read`,
+      found?.size ? `${Math.floor((100 * length) / found.size)} % read` : `${Math.floor(length / 1e6)} MB read`,
     close: () => stream.destroy(),
   };
 }

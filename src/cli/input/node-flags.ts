@@ -24,10 +24,7 @@ export const nodeFlags = {
 const urlDefault = 'http://127.0.0.1:5984';
 
 /** @throws OptionsError */
-export function runningNode(
-  values: Values,
-  environment: Readonly<Record<string, string | undefined>>,
-): RunningNode {
+export function runningNode(values: Values, environment: Readonly<Record<string, string | undefined>>): RunningNode {
   // A file of variables that was saved on Windows leaves a carriage return in each value.
   const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
   const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
@@ -64,7 +61,6 @@ function credentialsOf(text: string) {
 /** @throws OptionsError */
 export function pathOfDatabase(name: string): string {
   // People swap the operands, and a URL would drop `.` and `..`.
-  if (/^$|^-$|\./.test(name))
-    throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
+  if (/^$|^-$|\./.test(name)) throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
   return pathOf(name);
 }

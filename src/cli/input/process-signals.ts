@@ -21,6 +21,5 @@ export function onStopRequest(callback: (reason: string) => void, onHangUp?: () 
     ask('Ctrl-C');
   });
   process.on('SIGHUP', onHangUp ?? (() => ask('its terminal was closed')));
-  if (process.channel !== undefined)
-    process.on('disconnect', () => ask('the process that started it is gone'));
+  if (process.channel !== undefined) process.on('disconnect', () => ask('the process that started it is gone'));
 }

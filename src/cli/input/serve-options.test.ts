@@ -122,13 +122,9 @@ test.each([
 });
 
 test('a config file that is absent or no JSON is named', () => {
-  expect(() => options(['--config', 'x.json'])).toThrow(
-    'Cannot read the config file (--config) x.json: ENOENT',
-  );
+  expect(() => options(['--config', 'x.json'])).toThrow('Cannot read the config file (--config) x.json: ENOENT');
   expect(() => options(['--config', 'x.json'], { files: { 'x.json': '{' } })).toThrow('x.json is not JSON');
-  expect(() => options(['--config', 'x.json'], { files: { 'x.json': '{"__proto__": "x"}' } })).toThrow(
-    'no config key',
-  );
+  expect(() => options(['--config', 'x.json'], { files: { 'x.json': '{"__proto__": "x"}' } })).toThrow('no config key');
 });
 
 test('a slip in an environment variable is refused, what an orchestrator puts there is not', () => {
@@ -150,16 +146,12 @@ test('a config file is read in the encodings that editors save, or refused with 
   expect(() => saved(Buffer.from(text, 'latin1'))).toThrow(
     'c is in an unknown encoding: line 3, column 17: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é"). Save it as UTF-8.',
   );
-  expect(() => saved('{"node": "n7",}')).toThrow(
-    'c is not JSON: line 1, column 14: nothing follows this comma',
-  );
+  expect(() => saved('{"node": "n7",}')).toThrow('c is not JSON: line 1, column 14: nothing follows this comma');
 });
 
 test('a secret file is read without its byte-order mark and line ends', () => {
   const files = { windows: '\ufeffgeheim\r\n', plain: 'geheim' };
-  expect(options(['--secret-file', 'windows'], { files })).toEqual(
-    options(['--secret-file', 'plain'], { files }),
-  );
+  expect(options(['--secret-file', 'windows'], { files })).toEqual(options(['--secret-file', 'plain'], { files }));
 });
 
 test('values that a file of variables left in quotes are refused, line ends are not part of them', () => {
@@ -186,9 +178,7 @@ test('the secret comes from the flag first, then TERCET_SECRET, then a file name
   expect(options(['--secret-file', 'a'], { environment, files }).secret).toBe('secret of a');
   expect(options([], { environment, files }).secret).toBe('direct');
   expect(options([], { environment: { TERCET_SECRET_FILE: 'b' }, files }).secret).toBe('secret of b');
-  expect(() => options(['--secret-file', 'none'])).toThrow(
-    'Cannot read the secret file (--secret-file) none',
-  );
+  expect(() => options(['--secret-file', 'none'])).toThrow('Cannot read the secret file (--secret-file) none');
   expect(() => options(['--secret-file', 'e'], { files: { e: ' \n' } })).toThrow('openssl rand -hex 32 > e');
 });
 

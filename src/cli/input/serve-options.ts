@@ -6,13 +6,7 @@
  */
 
 import type { AdjustableLimits, NodeOptions } from '../../config/config.ts';
-import {
-  adjustableLimits,
-  followerWays,
-  leaderChoices,
-  logLevels,
-  OptionsError,
-} from '../../config/config.ts';
+import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../../config/config.ts';
 import { withPlainNumbers } from '../../document/json/exact-number.ts';
 import { readJsonText } from '../../document/json/json-text.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
@@ -143,9 +137,7 @@ export interface OptionSources {
   readonly readFile: (path: string) => Uint8Array;
 }
 
-export type ServeOptionsRead =
-  | { readonly kind: 'help' }
-  | { readonly kind: 'options'; readonly options: NodeOptions };
+export type ServeOptionsRead = { readonly kind: 'help' } | { readonly kind: 'options'; readonly options: NodeOptions };
 
 type Settings = { readonly [Name in ServeFlag]?: readonly string[] };
 interface FileSettings {
@@ -160,8 +152,7 @@ export function readServeOptions({ argv, environment, readFile }: OptionSources)
   const fromFlags: Settings = Object.fromEntries(read.values);
   const fromEnvironment = readEnvironment(environment);
   const path = (fromFlags.config ?? fromEnvironment.config)?.[0];
-  const file: FileSettings =
-    path === undefined ? { settings: {}, limits: {} } : readConfigFile(path, readFile);
+  const file: FileSettings = path === undefined ? { settings: {}, limits: {} } : readConfigFile(path, readFile);
   const settings: Settings = { ...file.settings, ...fromEnvironment, ...fromFlags };
   const secret = readSecret(fromFlags, environment, settings, readFile);
   const copy = copyChoice(read.values);
@@ -169,11 +160,7 @@ export function readServeOptions({ argv, environment, readFile }: OptionSources)
   return { kind: 'options', options: { ...toOptions(settings, file.limits, secret), ...once } };
 }
 
-function toOptions(
-  settings: Settings,
-  limits: Partial<AdjustableLimits>,
-  secret: string | undefined,
-): NodeOptions {
+function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret: string | undefined): NodeOptions {
   const one = (name: ServeFlag) => settings[name]?.[0];
   const present = {
     name: one('node'),
@@ -246,9 +233,7 @@ function readEnvironment(environment: OptionSources['environment']): Settings {
 function environmentValue(name: string, environment: OptionSources['environment']): string {
   const value = (environment[name] ?? '').replace(/[\r\n]+$/, '');
   if (/^(["'“”‘’]).*["'“”‘’]$/.test(value)) {
-    throw new OptionsError(
-      `The value of ${name} stands in quotes, which would become part of it: leave them out.`,
-    );
+    throw new OptionsError(`The value of ${name} stands in quotes, which would become part of it: leave them out.`);
   }
   return value;
 }
@@ -263,8 +248,7 @@ function readConfigFile(path: string, readFile: OptionSources['readFile']): File
     const next = error instanceof EncodingFault ? ' Save it as UTF-8.' : '';
     throw new OptionsError(`The config file ${path} ${what}: ${(error as Error).message}.${next}`);
   }
-  if (!isJsonObject(parsed))
-    throw new OptionsError(`The config file ${path} must hold a JSON object: {"node": "n1"}.`);
+  if (!isJsonObject(parsed)) throw new OptionsError(`The config file ${path} must hold a JSON object: {"node": "n1"}.`);
   const { limits = {}, ...rest } = parsed;
   const settings = Object.entries(rest).map(([key, value]) => [key, fileValue(key, value)] as const);
   return { settings: Object.fromEntries(settings), limits: fileLimits(limits) };
@@ -272,18 +256,14 @@ function readConfigFile(path: string, readFile: OptionSources['readFile']): File
 
 function fileValue(key: string, value: unknown): readonly string[] {
   const known = flagNames.filter((name) => name !== 'config');
-  if (!known.some((name) => name === key))
-    throw unknown('config key', `"${key}"`, [...known, 'limits'].map(quoted));
+  if (!known.some((name) => name === key)) throw unknown('config key', `"${key}"`, [...known, 'limits'].map(quoted));
   if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if (key === 'providers' && typeof value !== 'string') return [JSON.stringify(value)];
-  if ((key === 'session-minutes' || key === 'per-user-bytes-max') && typeof value === 'number')
-    return [String(value)];
+  if ((key === 'session-minutes' || key === 'per-user-bytes-max') && typeof value === 'number') return [String(value)];
   const list = Array.isArray(value) ? value : [value];
   if (!list.every((item) => typeof item === 'string')) {
-    throw new OptionsError(
-      `The config key "${key}" must be a string, or a list of strings where several make sense.`,
-    );
+    throw new OptionsError(`The config key "${key}" must be a string, or a list of strings where several make sense.`);
   }
   const isList = key === 'admin' || key === 'peers' || key === 'cors-origins';
   if (list.length !== 1 && !isList) throw new OptionsError(`The config key "${key}" takes one string.`);
@@ -291,8 +271,7 @@ function fileValue(key: string, value: unknown): readonly string[] {
 }
 
 function fileLimits(value: unknown): Partial<AdjustableLimits> {
-  if (!isJsonObject(value))
-    throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
+  if (!isJsonObject(value)) throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
   for (const [name, limit] of Object.entries(value)) {
     if (!adjustableLimits.some((known) => known === name))
       throw unknown('limit', `"${name}"`, adjustableLimits.map(quoted));
@@ -318,8 +297,7 @@ function readSecret(
   // Any bytes may be a secret if all nodes read the same. A byte-order mark and line ends do not belong to it.
   const bytes = readNamed(path, 'secret file (--secret-file)', readFile);
   const secret = Buffer.from(bytes).toString('utf8').trim();
-  if (secret === '')
-    throw new OptionsError(`The secret file ${path} is empty: openssl rand -hex 32 > ${path}`);
+  if (secret === '') throw new OptionsError(`The secret file ${path} is empty: openssl rand -hex 32 > ${path}`);
   return secret;
 }
 
@@ -336,9 +314,7 @@ function parsePeers(text: string): Readonly<Record<string, string>> {
   for (const item of splitList(text)) {
     const [, name, url] = /^([^=]+)=(.+)$/.exec(item) ?? [];
     if (name === undefined || url === undefined) {
-      throw new OptionsError(
-        `"${item}" is no peer: write NAME=URL, for example --peers n1=http://10.0.0.1:5984,n2=…`,
-      );
+      throw new OptionsError(`"${item}" is no peer: write NAME=URL, for example --peers n1=http://10.0.0.1:5984,n2=…`);
     }
     if (peers.has(name)) throw new OptionsError(`The peer ${name} is in --peers twice: keep one.`);
     peers.set(name, url);

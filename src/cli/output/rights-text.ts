@@ -16,12 +16,9 @@ export function formatRightsReport({ changedAccounts, databases, revivedAccounts
   const changed = [...changedAccounts];
   const more = changed.length > shownMax ? ` and ${formatCount(changed.length - shownMax)} more` : '';
   return [
-    changed.length > 0 &&
-      `The backup has changed the accounts of ${changed.slice(0, shownMax).join(', ')}${more}.`,
+    changed.length > 0 && `The backup has changed the accounts of ${changed.slice(0, shownMax).join(', ')}${more}.`,
     revivedAccounts.length > 0 && `These people can sign in again: ${revivedAccounts.join(', ')}.`,
-    ...(given.length > shownMax
-      ? [`${formatCount(given.length)} databases have the rights of the backup.`]
-      : given),
+    ...(given.length > shownMax ? [`${formatCount(given.length)} databases have the rights of the backup.`] : given),
     given.length > 0 && 'That includes people who were removed after the backup.',
     ...differing,
     differing.length > 0 && 'PUT /{db}/_people/{name} or PUT /{db}/_security changes a right.',
@@ -55,16 +52,12 @@ function holdersIn(security: SecurityObject): ReadonlyMap<string, string> {
   return new Map<string, string>([
     ...(isPublic(security) ? [['everybody', 'write'] as const] : []),
     ...[...rightsIn(security, 'names')].map(([name, right]) => [JSON.stringify(name), right] as const),
-    ...[...rightsIn(security, 'roles')].map(
-      ([role, right]) => [`the role ${JSON.stringify(role)}`, right] as const,
-    ),
+    ...[...rightsIn(security, 'roles')].map(([role, right]) => [`the role ${JSON.stringify(role)}`, right] as const),
   ]);
 }
 
 function accessIn(security: SecurityObject): string {
   const holders = [...holdersIn(security)].map(([who, right]) => `${who} (${right})`);
-  const invitations = openInvitations(security, Date.now()).map(
-    ({ right }) => `an open invitation (${right})`,
-  );
+  const invitations = openInvitations(security, Date.now()).map(({ right }) => `an open invitation (${right})`);
   return [...holders, ...invitations].join(', ');
 }

@@ -61,10 +61,7 @@ Acknowledged: ledger semi-sync(majority), late: fail; log async, late: block
 test('a region with several nodes is shown with its leader, by the node that knows the latest one', () => {
   const region = { name: 'seoul', term: 1, leader: 'n1', nodes: [{ name: 'n1' }, { name: 'n2' }] };
   const later = { ...region, term: 2, leader: 'n2' };
-  const text = statusText(
-    [seen('n1', { ...leader, region }), seen('n2', { ...follower, region: later })],
-    plain,
-  );
+  const text = statusText([seen('n1', { ...leader, region }), seen('n2', { ...follower, region: later })], plain);
   expect(text).toContain('\nRegion seoul: n2 leads (n1, n2)\n');
 });
 
@@ -103,10 +100,7 @@ test('links that are behind, or that bring nothing, are told with the time since
 
 test('a topology that does not hold is told once, with the reason', () => {
   const topology = { name: 'star:soul', detour: 'there is no region soul' };
-  const text = statusText(
-    [seen('n1', { ...leader, topology }), seen('n2', { ...follower, topology })],
-    plain,
-  );
+  const text = statusText([seen('n1', { ...leader, topology }), seen('n2', { ...follower, topology })], plain);
   expect(text.match(/^Regions copy .*/gm)).toEqual([
     'Regions copy from all others, not as --topology star:soul says: there is no region soul.',
   ]);

@@ -42,9 +42,7 @@ export function statusText(seen: readonly SeenNode[], { isStyled }: TextOptions)
 
 function warningsOf(seen: readonly SeenNode[]): readonly string[] {
   const removed = seen.flatMap(({ cluster }) => cluster?.removed?.advice ?? []);
-  const disks = seen.flatMap(({ cluster, name }) =>
-    cluster?.disk ? [`The disk of ${name}: ${cluster.disk}`] : [],
-  );
+  const disks = seen.flatMap(({ cluster, name }) => (cluster?.disk ? [`The disk of ${name}: ${cluster.disk}`] : []));
   const odds = oddsOf(seen);
   const detour = seen.map(({ cluster }) => cluster?.topology).find((topology) => topology?.detour);
   const detours = detour
@@ -52,9 +50,7 @@ function warningsOf(seen: readonly SeenNode[]): readonly string[] {
     : [];
   // Every member reports the split from its own side, so one report is enough.
   const split = seen.find(({ cluster, isStranger }) => cluster?.split && !isStranger)?.cluster?.split?.advice;
-  const paragraphs = [missingVotesOf(seen), silencesOf(seen), fillingOf(seen)].map((lines) =>
-    lines.join('\n'),
-  );
+  const paragraphs = [missingVotesOf(seen), silencesOf(seen), fillingOf(seen)].map((lines) => lines.join('\n'));
   return [...paragraphs, ...disks, odds, split, ...removed, ...detours].flatMap((text) => text || []);
 }
 
@@ -81,10 +77,7 @@ function silencesOf(seen: readonly SeenNode[]): readonly string[] {
       return `${kind} ${name} has not answered for ${seconds} s (asked by ${own.map(({ by }) => by).join(', ')}).`;
     });
   };
-  return [
-    ...lines('Region', (cluster) => cluster.silent_regions),
-    ...lines('Node', (cluster) => cluster.silent_nodes),
-  ];
+  return [...lines('Region', (cluster) => cluster.silent_regions), ...lines('Node', (cluster) => cluster.silent_nodes)];
 }
 
 function fillingOf(seen: readonly SeenNode[]): readonly string[] {
@@ -128,14 +121,10 @@ function regionsOf(seen: readonly SeenNode[]): string {
   const lines = regionsIn(seen).map(({ leader, name, nodes }) => {
     // The newer disk of a node comes later, and stands for it.
     const kinds = new Map(nodes.map((node) => [node.name, node.kind]));
-    const members = [...kinds]
-      .map(([node, kind]) => (kind === 'learner' ? `${node} as learner` : node))
-      .join(', ');
+    const members = [...kinds].map(([node, kind]) => (kind === 'learner' ? `${node} as learner` : node)).join(', ');
     return `Region ${name}: ${leader === null ? 'nobody leads' : `${leader} leads`} (${members})\n`;
   });
-  const behind = seen.flatMap(({ cluster, name }) =>
-    (cluster?.links ?? []).flatMap((link) => linkText(name, link)),
-  );
+  const behind = seen.flatMap(({ cluster, name }) => (cluster?.links ?? []).flatMap((link) => linkText(name, link)));
   return lines.length + behind.length === 0 ? '' : `\n${[...lines, ...behind].join('')}`;
 }
 
@@ -149,13 +138,10 @@ function linkText(name: string, { changes_pending: changes, error, from, lag_ms:
 function summary(leader: ShownCluster | undefined, seen: readonly SeenNode[]): string {
   if (leader === undefined) {
     const waiting = seen.find(({ cluster }) => cluster?.awaits_admission && !cluster.split);
-    return waiting === undefined
-      ? 'Nobody leads: single-leader databases take no writes.'
-      : howToAdd(waiting);
+    return waiting === undefined ? 'Nobody leads: single-leader databases take no writes.' : howToAdd(waiting);
   }
   const { has_quorum: hasQuorum, quorum: health } = leader;
-  const heard =
-    health === null || health.in_touch === null ? '' : ` (${health.in_touch} of ${health.voters} voters)`;
+  const heard = health === null || health.in_touch === null ? '' : ` (${health.in_touch} of ${health.voters} voters)`;
   const quorum = `${hasQuorum === false ? 'without a quorum' : 'with a quorum'}${heard}`;
   return `${leader.node} leads in term ${leader.term}, ${quorum}; committed up to ${leader.commit}.`;
 }
@@ -170,8 +156,7 @@ function rowOf({ name, url, cluster, isStranger }: SeenNode, leader: ShownCluste
   const lag = lagText(known);
   if (cluster === undefined) return [name, 'unreachable', '-', '-', lag, '-', url ?? '-'];
   const { kind, removed, role, term, applied, leader: believed } = cluster;
-  if (isStranger)
-    return [name, 'other group', String(term), String(applied), '-', believed ?? '-', url ?? '-'];
+  if (isStranger) return [name, 'other group', String(term), String(applied), '-', believed ?? '-', url ?? '-'];
   const isLate = leader !== undefined && term < leader.term;
   // A member can be without a part when its disk is full or when it was just added.
   const withoutPart = known === undefined && !cluster.disk ? 'no member' : 'no part';

@@ -22,10 +22,7 @@ export function switchProgressText({
 export function switchPlanText(database: string, plan: SwitchPlan): string {
   const { copies, documents, drops, from, hindrances, open_conflicts: conflicts, promises, to } = plan;
   const copied = copies.map(({ bytes, free_bytes: free, node }) =>
-    [
-      `${node} copies ${sizeInWords(bytes)}`,
-      ...(free === null ? [] : [`has ${sizeInWords(free)} free`]),
-    ].join(' and '),
+    [`${node} copies ${sizeInWords(bytes)}`, ...(free === null ? [] : [`has ${sizeInWords(free)} free`])].join(' and '),
   );
   const dropped = drops.map((node) => `${node} gives its replica up`);
   const sections: readonly (readonly [string, readonly string[]])[] = [

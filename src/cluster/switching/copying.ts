@@ -43,8 +43,7 @@ export interface Roles {
   readonly sources: readonly FeedSource[];
 }
 
-interface CopyingStanding
-  extends Pick<Standing, 'bytesCopied' | 'changesToGather' | 'hindrance' | 'isStuck'> {
+interface CopyingStanding extends Pick<Standing, 'bytesCopied' | 'changesToGather' | 'hindrance' | 'isStuck'> {
   /** Present once a copy has begun. Its place is 0 until it is whole. `counters` is that of `countersText`. */
   readonly copy?: { readonly place: number; readonly counters: string } | undefined;
 }
@@ -148,8 +147,7 @@ export class NodeSwitchCopying {
     }
     if (switching !== undefined && !isHolder(switching.to, self)) return;
     const work = this.#copies.get(name);
-    if (work === undefined || closed === undefined || prepared === undefined)
-      throw notYet('This node has no copy.');
+    if (work === undefined || closed === undefined || prepared === undefined) throw notYet('This node has no copy.');
     const { copy } = work;
     const isInForce = () => this.#switchOf(name)?.closed === closed;
     await work.changes;
@@ -168,13 +166,8 @@ export class NodeSwitchCopying {
   #follow(name: string): void {
     const { databases } = this.#context;
     const { closed, prepared } = this.#switchOf(name) ?? {};
-    const [base, copying, inherited] = [
-      this.#bases.get(name),
-      this.#copies.get(name),
-      this.#inherited.get(name),
-    ];
-    if (base !== undefined && (base.prepared !== prepared || base.replica !== databases.get(name)))
-      this.#endBase(name);
+    const [base, copying, inherited] = [this.#bases.get(name), this.#copies.get(name), this.#inherited.get(name)];
+    if (base !== undefined && (base.prepared !== prepared || base.replica !== databases.get(name))) this.#endBase(name);
     if (inherited !== undefined && inherited.closed !== closed) {
       this.#inherited.delete(name);
       this.#discard(inherited);
@@ -262,8 +255,7 @@ export class NodeSwitchCopying {
   readonly #report = (error: unknown): void => {
     const { log, onDefect } = this.#context;
     if (!(error instanceof TercetError)) onDefect(error);
-    else if (this.#stopFollowing !== undefined)
-      log.warn({ err: error }, 'work on the copy for a switch failed');
+    else if (this.#stopFollowing !== undefined) log.warn({ err: error }, 'work on the copy for a switch failed');
   };
 }
 

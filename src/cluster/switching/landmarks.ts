@@ -23,8 +23,7 @@ export async function readPage(base: Database, since: string): Promise<FeedPage>
   let last = since;
   const tenant = `database:${base.name}` as const;
   for await (const batch of base.changes({ since, style: 'all_docs', limit: rowsMax, tenant })) {
-    for (const { id, revisions, sequence } of batch.rows)
-      rows.push([Number.parseInt(sequence, 10), id, revisions]);
+    for (const { id, revisions, sequence } of batch.rows) rows.push([Number.parseInt(sequence, 10), id, revisions]);
     last = batch.lastSequence;
   }
   return { rows, since: last };

@@ -23,12 +23,7 @@ import type { Cluster } from '../cluster.ts';
 import type { NodeSwitchCopying, Roles } from './copying.ts';
 import type { Standing, SwitchQuestion } from './core/standing.ts';
 import { Landmarks, readPage } from './landmarks.ts';
-import {
-  type Asked,
-  switchFeedMessage,
-  switchQuestionMessage,
-  type ToldStanding,
-} from './switch-messages.ts';
+import { type Asked, switchFeedMessage, switchQuestionMessage, type ToldStanding } from './switch-messages.ts';
 
 const applyMsMax = 2_000;
 
@@ -60,13 +55,11 @@ export class Participant {
     inbox.answer(switchQuestionMessage, (_, asked) => this.#answer(asked));
     inbox.answer(switchFeedMessage, (_, { base, name, since }) => {
       const database = databases.has(name) ? databases.get(name) : undefined;
-      if (database === undefined || database.incarnation !== base)
-        throw new PeerRefusal('the base is not here');
+      if (database === undefined || database.incarnation !== base) throw new PeerRefusal('the base is not here');
       return readPage(database, since);
     });
     databases.follow((name) => {
-      if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared)
-        this.#begun.delete(name);
+      if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared) this.#begun.delete(name);
     });
   }
 
@@ -89,10 +82,8 @@ export class Participant {
     const database = databases.get(name);
     const inForce = () => {
       const { switching, ...now } = databases.replication(name);
-      const isOver =
-        closed !== undefined && (switching?.closed !== closed || databases.get(name) !== database);
-      if (now.reference !== reference || isOver)
-        throw failure('conflict', 'That step of the switch is over.');
+      const isOver = closed !== undefined && (switching?.closed !== closed || databases.get(name) !== database);
+      if (now.reference !== reference || isOver) throw failure('conflict', 'That step of the switch is over.');
       return switching;
     };
     const switching = inForce();
@@ -155,11 +146,7 @@ export class Participant {
     return { bytes: fileBytes || externalBytes, freeBytes: await freeBytes(), isFull };
   }
 
-  #standing(
-    database: Database,
-    switching: Switching | undefined,
-    { op }: SwitchQuestion,
-  ): Omit<ToldStanding, 'bytes'> {
+  #standing(database: Database, switching: Switching | undefined, { op }: SwitchQuestion): Omit<ToldStanding, 'bytes'> {
     const { copying, databases, region, store } = this.#context;
     const { feed, incarnation, name, place } = database;
     const counters = countersText(countersOf(store, new DatabaseKeys(databases.numberOf(name))));

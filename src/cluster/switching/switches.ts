@@ -11,14 +11,7 @@ import type { Log } from '../../runtime/log.ts';
 import type { Random } from '../../runtime/ports.ts';
 import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
 import type { Roles } from './copying.ts';
-import {
-  leadSwitch,
-  pauseMsMax,
-  pauseMsOver,
-  type SwitchEffect,
-  standingMsMax,
-  type View,
-} from './core/leading.ts';
+import { leadSwitch, pauseMsMax, pauseMsOver, type SwitchEffect, standingMsMax, type View } from './core/leading.ts';
 import {
   baseNodeOf,
   changesToGo,
@@ -93,9 +86,7 @@ export class Switches implements SwitchServices {
     const situation = this.#situation(name, to);
     const [nodes, askedAt] = [confirmers(situation), clock.monotonic()];
     const standings = await this.#ask(name, nodes, { op: 'standing' }, standingMsMax);
-    const pauseMs = pauseMsOver(
-      standings.size === nodes.length ? Math.round(clock.monotonic() - askedAt) : 0,
-    );
+    const pauseMs = pauseMsOver(standings.size === nodes.length ? Math.round(clock.monotonic() - askedAt) : 0);
     const base = wished === undefined ? switching?.base : chooseBase(situation, standings);
     return {
       to,
@@ -113,9 +104,7 @@ export class Switches implements SwitchServices {
     const { base, hindrances, to: placed } = await this.survey(name, wish.to);
     const lasting = hindrances.filter(({ kind }) => kind !== 'busy');
     if (lasting.length > 0) {
-      const code = lasting.every(({ kind }) => kind === 'no_room')
-        ? 'insufficient_storage'
-        : 'precondition_failed';
+      const code = lasting.every(({ kind }) => kind === 'no_room') ? 'insufficient_storage' : 'precondition_failed';
       throw failure(code, lasting.map(({ reason }) => reason).join(' '));
     }
     if (base === undefined) throw failure('service_unavailable', 'No region has a leader; try again.');
@@ -208,11 +197,7 @@ export class Switches implements SwitchServices {
 
   #ask(name: string, nodes: readonly string[], question: SwitchQuestion, timeoutMs: number, roles?: Roles) {
     const { reference = 0, switching } = this.#context.databases.replication(name);
-    return this.#participant.ask(
-      nodes,
-      { name, reference, prepared: switching?.prepared, roles, question },
-      timeoutMs,
-    );
+    return this.#participant.ask(nodes, { name, reference, prepared: switching?.prepared, roles, question }, timeoutMs);
   }
 
   #log(name: string, entry: Omit<SwitchEntry, 'atMs' | 'kind'>): Promise<void> {

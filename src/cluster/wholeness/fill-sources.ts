@@ -58,10 +58,7 @@ export function pulledDatabases(databases: FillSourcesContext['databases']): rea
 export class FillSources {
   readonly #context: FillSourcesContext;
   /** The places that each member named first. A copy might never reach the latest ones while clients write. */
-  readonly #goals = new Map<
-    string,
-    { readonly isWhole: boolean; readonly places: ReadonlyMap<string, number> }
-  >();
+  readonly #goals = new Map<string, { readonly isWhole: boolean; readonly places: ReadonlyMap<string, number> }>();
 
   constructor(context: FillSourcesContext) {
     this.#context = context;
@@ -69,17 +66,13 @@ export class FillSources {
   }
 
   /** Undefined while this node does not know the members. */
-  async survey(): Promise<
-    { readonly sources: readonly Source[]; readonly awaited: string | undefined } | undefined
-  > {
+  async survey(): Promise<{ readonly sources: readonly Source[]; readonly awaited: string | undefined } | undefined> {
     const { members, self, transport } = this.#context;
     if (members().length === 0) return undefined;
     const others = members().filter(({ kind, name }) => name !== self && kind !== 'witness');
     const names = [...new Set(others.map(({ name }) => name))];
     // The places are read after these answers, so that the places of a whole member stand for everything.
-    const answers = await Promise.all(
-      names.map((name) => tryRequestPeer(transport, name, wholenessMessage, {})),
-    );
+    const answers = await Promise.all(names.map((name) => tryRequestPeer(transport, name, wholenessMessage, {})));
     const sources = await Promise.all(
       names.map(async (name, at) => {
         const answer = answers[at];

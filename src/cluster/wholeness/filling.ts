@@ -77,8 +77,7 @@ export class Filling {
     const { clock, cluster, databases, log, peers, region, stage } = this.#context;
     const before = stage.now;
     const isInside = region.place === 'inside';
-    const isRegionCurrent =
-      before === 'copying' && isInside && (await succeeds(region.leadership.readBarrier()));
+    const isRegionCurrent = before === 'copying' && isInside && (await succeeds(region.leadership.readBarrier()));
     const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
     if (this.#stageTask.isClosed) return;
     stage.awaited = survey?.awaited;

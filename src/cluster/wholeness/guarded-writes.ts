@@ -33,11 +33,7 @@ export function guardWrites(
     const writes = route(database, replication, local) ?? local;
     if (!('identity' in replication)) return writes;
     const { identity, region } = replication;
-    return new GuardedWrites(
-      guards,
-      { name: database.name, identity, isOfRegion: region !== undefined },
-      writes,
-    );
+    return new GuardedWrites(guards, { name: database.name, identity, isOfRegion: region !== undefined }, writes);
   };
 }
 

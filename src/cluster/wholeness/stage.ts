@@ -6,10 +6,7 @@ import { appliedKeyOf, stageKey } from '../../store/keys.ts';
 import type { Store } from '../../store/store.ts';
 
 /** Call this before the cluster's log applies entries. Otherwise a crash would leave a disk that looks whole. */
-export async function openStage(
-  store: Store,
-  { hasPeers }: { readonly hasPeers: boolean },
-): Promise<NodeStage> {
+export async function openStage(store: Store, { hasPeers }: { readonly hasPeers: boolean }): Promise<NodeStage> {
   const bytes = store.get(stageKey);
   const stored = bytes && (Buffer.from(bytes).toString() as Stage);
   const hasAppliedLog = store.get(appliedKeyOf(clusterGroup)) !== undefined;
@@ -41,8 +38,7 @@ export class NodeStage {
 
   async enter(stage: Stage): Promise<void> {
     if (stage === this.#now) return;
-    if (isFilling(stage))
-      await this.#store.commit([{ kind: 'put', key: stageKey, value: Buffer.from(stage) }]);
+    if (isFilling(stage)) await this.#store.commit([{ kind: 'put', key: stageKey, value: Buffer.from(stage) }]);
     else if (isFilling(this.#now)) await this.#store.commit([{ kind: 'delete', key: stageKey }]);
     this.#now = stage;
     for (const listener of this.#listeners) listener();

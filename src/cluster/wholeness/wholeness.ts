@@ -59,8 +59,7 @@ export class NodeWholeness implements Wholeness {
     const [first] = unfilled;
     if (first === undefined) return undefined;
     const more = unfilled.length > 1 ? ` and ${unfilled.length - 1} more` : '';
-    const advice =
-      first.removedOwner === undefined ? '' : `. Add a node that takes the place of ${first.removedOwner}`;
+    const advice = first.removedOwner === undefined ? '' : `. Add a node that takes the place of ${first.removedOwner}`;
     return {
       reason: `this node is bootstrapping its replica of ${first.name}${more}, and asks other owners meanwhile${advice}`,
       // All nodes may get replicas of a removed one at once. They stay ready, or a load balancer would have no node left.

@@ -24,11 +24,7 @@ export interface Proposal {
 }
 
 /** Undefined when nothing will be written, whatever the functions decide. */
-export function proposedByEdit(
-  turn: Turn,
-  edit: DocumentEdit,
-  settings: ApplySettings,
-): Proposal | undefined {
+export function proposedByEdit(turn: Turn, edit: DocumentEdit, settings: ApplySettings): Proposal | undefined {
   const resolved = resolveEdit(turn, edit, settings);
   if (resolved.kind !== 'orderly') return undefined;
   const { head, made } = resolved;
@@ -47,8 +43,7 @@ export function proposedByReplication(turn: Turn, arrival: ReplicatedRevision): 
   const head = joinedHead(turn, id);
   if (head instanceof TercetError) return undefined;
   const known = head && nodeOf(head.graph, revision);
-  if (head !== undefined && known !== undefined && (known.stored || !isLeaf(head.graph, revision)))
-    return undefined;
+  if (head !== undefined && known !== undefined && (known.stored || !isLeaf(head.graph, revision))) return undefined;
   const find = ancestorsAttachments(turn, head, arrival);
   const settled = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
   if (settled.kind === 'missing') return undefined;
@@ -58,11 +53,7 @@ export function proposedByReplication(turn: Turn, arrival: ReplicatedRevision): 
   };
 }
 
-function newestAncestor(
-  turn: Turn,
-  head: Head,
-  { path }: ReplicatedRevision,
-): RenderableDocument | undefined {
+function newestAncestor(turn: Turn, head: Head, { path }: ReplicatedRevision): RenderableDocument | undefined {
   for (let back = 1; back < path.ids.length; back++) {
     const ancestor = stored(turn, head, `${path.start - back}-${path.ids[back]}` as Revision);
     if (ancestor !== undefined) return ancestor;

@@ -2,13 +2,7 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  arrival,
-  collect,
-  edit,
-  openTestDatabases,
-  revisionOf,
-} from '../../../test/support/memory-database.ts';
+import { arrival, collect, edit, openTestDatabases, revisionOf } from '../../../test/support/memory-database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { databaseRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -95,8 +89,7 @@ test('what a user stores is counted before it is stored, and what is refused or 
         throw error;
       } finally {
         room.release();
-        if (!isWritten)
-          removedLately += sum([...contents.values()].map(({ length }) => length + recordBytes));
+        if (!isWritten) removedLately += sum([...contents.values()].map(({ length }) => length + recordBytes));
       }
     }
 
@@ -113,9 +106,7 @@ test('what a user stores is counted before it is stored, and what is refused or 
         tombstoneBytes += 3 * gone.id.length + recordBytes;
         removedLately += sum(gone.sent.files) + gone.sent.files.length * recordBytes;
       } else {
-        const wanted = sum(
-          [...live.map(({ sent }) => sent), ...each.together].map((sent) => boundsOf(sent).most),
-        );
+        const wanted = sum([...live.map(({ sent }) => sent), ...each.together].map((sent) => boundsOf(sent).most));
         // Writes that arrive together may count twice for a moment.
         const again = each.together.length > 1 ? sum(each.together.map((sent) => boundsOf(sent).most)) : 0;
         const isOwed = wanted + again + tombstoneBytes + 10 * recordBytes <= size && removedLately <= size;
@@ -162,10 +153,6 @@ test('a full database takes a revision that it has already, as a device sends it
   await database.insert([large('first')]);
   expect([await send('first'), await send('second')]).toEqual([undefined, 'quota_exceeded']);
   await database.insert([arrival('first', 2, ['b'.repeat(32), 'a'.repeat(32)], {}, true)]);
-  expect([await send('second'), await send('second'), await send('first')]).toEqual([
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  expect([await send('second'), await send('second'), await send('first')]).toEqual([undefined, undefined, undefined]);
   expect(await send('third')).toBe('quota_exceeded');
 });

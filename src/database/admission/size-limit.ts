@@ -263,9 +263,7 @@ export class SizeLimit {
     if (!('path' in write)) return false;
     const { id, revision } = write;
     if (this.#host.database.revisionsDifference(new Map([[id, [revision]]])).size > 0) return false;
-    return this.#fits(
-      bytesOf({ ...write, attachments: [], body: new Uint8Array() }) - this.#bytesMax() * gracePart,
-    );
+    return this.#fits(bytesOf({ ...write, attachments: [], body: new Uint8Array() }) - this.#bytesMax() * gracePart);
   }
 
   /**
@@ -275,8 +273,7 @@ export class SizeLimit {
   #shrinks(write: Write, leaves: string[]): boolean {
     const { attachments, body, deleted, id } = write;
     if (attachments.some(({ kind }) => kind !== 'keep')) return false;
-    if (!this.#fits(bytesOf(write) - this.#bytesMax() * gracePart) && this.#bringsHistory(write))
-      return false;
+    if (!this.#fits(bytesOf(write) - this.#bytesMax() * gracePart) && this.#bringsHistory(write)) return false;
     for (const leaf of this.#host.database.openRevisions(id, 'all')) {
       if (leaf.kind !== 'found' || leaf.document.deleted || !replaces(write, leaf.document)) continue;
       const { document } = leaf;

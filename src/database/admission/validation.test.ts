@@ -76,10 +76,7 @@ describe('A function that decides on writes', () => {
         { ...arrival('chain', 4, ['d', 'c', 'b', 'a']), attachments: [stub('z')] },
       ];
       const failed = await database.insert(revisions.map((each) => ({ ...each, author: kim })));
-      return [
-        failed.map((each) => each.kind === 'failed' && [each.id, each.error.code]),
-        database.read('chain'),
-      ];
+      return [failed.map((each) => each.kind === 'failed' && [each.id, each.error.code]), database.read('chain')];
     };
     const expected = [
       [

@@ -26,14 +26,7 @@ import { failure, onceBegun, type TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { unlessLost } from '../../store/changed-on-disk.ts';
 import type { Database } from '../database.ts';
-import type {
-  Author,
-  DesignText,
-  DocumentRevision,
-  EditOutcome,
-  JudgedWrite,
-  ValidationFunctions,
-} from '../model.ts';
+import type { Author, DesignText, DocumentRevision, EditOutcome, JudgedWrite, ValidationFunctions } from '../model.ts';
 import { allDocuments } from '../reading/all-documents.ts';
 import { type ReadContext, readDocument } from '../reading/reads.ts';
 import { isDesignId, type Turn } from '../writing/turn.ts';
@@ -139,10 +132,7 @@ export class Validation {
   }
 
   /** Returns outcomes in the order of the writes. */
-  async write<Write extends AnyWrite>(
-    writes: Iterable<Write>,
-    way: JudgedWay<Write>,
-  ): Promise<EditOutcome[]> {
+  async write<Write extends AnyWrite>(writes: Iterable<Write>, way: JudgedWay<Write>): Promise<EditOutcome[]> {
     // As in CouchDB, the functions that were in force when the request came judge its documents. Design documents in the
     // same request do not count yet, so they are written last.
     const designs: Placed<Write>[] = [];
@@ -206,8 +196,7 @@ export class Validation {
       const asked: Placed<Write>[] = [];
       let length = 0;
       this.#database.preview((turn) => {
-        const hasRoom = () =>
-          texts.length < proposalsAtOnce && length < textAtOnce && turn.cost < turnCostMax;
+        const hasRoom = () => texts.length < proposalsAtOnce && length < textAtOnce && turn.cost < turnCostMax;
         for (; next < writes.length && hasRoom(); next++) {
           const one = writes[next]!;
           const { author } = one.write;
@@ -246,8 +235,7 @@ export class Validation {
     const lost = functions.find(({ text }) => text === undefined);
     if (lost !== undefined) throw lostDesign(lost.id);
     const { judge } = this.#context;
-    if (judge === undefined)
-      throw failure('not_implemented', 'Functions of design documents do not run here.');
+    if (judge === undefined) throw failure('not_implemented', 'Functions of design documents do not run here.');
     return judge(functions, texts, this.#context.name, author);
   }
 
@@ -323,11 +311,7 @@ function designNow(context: ReadContext, id: string): DesignText | undefined {
   return outcome.kind === 'found' ? designOf(context, id, outcome.document) : undefined;
 }
 
-function designOf(
-  { digest }: ReadContext,
-  id: string,
-  document: DocumentRevision | undefined,
-): DesignText | undefined {
+function designOf({ digest }: ReadContext, id: string, document: DocumentRevision | undefined): DesignText | undefined {
   if (document === undefined) return { id, digest: '', text: undefined };
   const bytes = Buffer.from(renderDocument(document));
   // Most design documents have no such function, and searching the text is faster than parsing it.

@@ -34,8 +34,8 @@ export class WriteAdmission {
   edit(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
     if (edits.length !== 1 || this.#database.hasValidation) return this.#editJudged(edits, options);
     // Nearly every single edit needs neither a function nor a thread, and its turn tells if it does.
-    return this.#withinSize(edits, options, (fitting) => this.#writes.edit(fitting, options)).then(
-      (outcomes) => (isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes),
+    return this.#withinSize(edits, options, (fitting) => this.#writes.edit(fitting, options)).then((outcomes) =>
+      isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes,
     );
   }
 
@@ -45,9 +45,7 @@ export class WriteAdmission {
       propose: this.#propose,
       write: (judged) => this.#withinSize(judged, options, (fitting) => this.#writes.edit(fitting, options)),
       settled: (ids) =>
-        states.areWanted
-          ? states.prepare(ids).then(() => this.#writes.settled?.(ids))
-          : this.#writes.settled?.(ids),
+        states.areWanted ? states.prepare(ids).then(() => this.#writes.settled?.(ids)) : this.#writes.settled?.(ids),
     });
   }
 
@@ -78,8 +76,7 @@ export class WriteAdmission {
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
     return this.validation.write(revisions, {
       propose: proposedByReplication,
-      write: (judged) =>
-        this.#withinSize(judged, options, (fitting) => this.#writes.insert(fitting, options)),
+      write: (judged) => this.#withinSize(judged, options, (fitting) => this.#writes.insert(fitting, options)),
       settled: (ids) => this.#writes.settled?.(ids),
     });
   }
@@ -100,8 +97,7 @@ export class WriteAdmission {
   }
 
   /** Shows validation functions what an edit would make of its document. */
-  readonly #propose = (turn: Turn, edit: DocumentEdit) =>
-    proposedByEdit(turn, edit, this.#database.applySettings());
+  readonly #propose = (turn: Turn, edit: DocumentEdit) => proposedByEdit(turn, edit, this.#database.applySettings());
 
   /** Room for the contents of a user's request. Undefined: there is no size, or another node decides on writes. */
   room(): Room | undefined {

@@ -114,9 +114,7 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
               const found = node.read('plan');
               if (found.kind !== 'found') continue;
               const body = { ...(bodyValue(node, 'plan') as object), [step.field]: step.value };
-              await node.edit([
-                edit('plan', body, found.document.revision, step.isDeletion && step.value === 0),
-              ]);
+              await node.edit([edit('plan', body, found.document.revision, step.isDeletion && step.value === 0)]);
             }
           }
           await roundsUntilQuiet(nodes, ring);
@@ -256,8 +254,7 @@ describe('nodes that settle texts', () => {
             continue;
           }
           const node = nodes[step.node]!;
-          const { revision } = (node.read('plan') as { readonly document: { readonly revision: Revision } })
-            .document;
+          const { revision } = (node.read('plan') as { readonly document: { readonly revision: Revision } }).document;
           const body = bodyValue(node, 'plan') as { readonly text: string };
           words.push(`w${at}`);
           const text = step.place === 'first' ? `w${at} ${body.text}` : `${body.text} w${at}`;
@@ -313,9 +310,7 @@ describe('a rule that is chosen later', () => {
   it('settles what is there, and another rule what the first one could not', async () => {
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
-    const clash = [1, 2].map((a) =>
-      arrival('plan', 2, [`${a}`.repeat(32), ...origin.ids], { a, b: 0, c: 0 }),
-    );
+    const clash = [1, 2].map((a) => arrival('plan', 2, [`${a}`.repeat(32), ...origin.ids], { a, b: 0, c: 0 }));
     await database.insert(clash.map(stamped));
     await database.conflictsSettled();
     expect(database.openConflicts()).toBe(1);

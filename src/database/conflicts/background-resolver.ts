@@ -212,9 +212,7 @@ export class BackgroundResolver extends BackgroundTask {
     for (const leaves of choices) {
       if (!this.#mayGoOn(pass)) return;
       const merge =
-        rule === 'last-write-wins'
-          ? undefined
-          : await this.#merge(head, { leaves, rule, neverEnds, needed: [] });
+        rule === 'last-write-wins' ? undefined : await this.#merge(head, { leaves, rule, neverEnds, needed: [] });
       if (!this.#mayGoOn(pass)) return;
       const isUnchanged = await this.#write(head.id, pass, (turn, now) => {
         const isSame = leavesOf(now) === leavesOf(head);

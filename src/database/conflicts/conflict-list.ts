@@ -71,10 +71,7 @@ export function isDeletion({ deleted, revision }: RevisionNode): boolean {
 /** An empty value, because the key contains everything. */
 export const listed = new Uint8Array(0);
 
-export async function listConflicts(
-  context: ListContext,
-  { after, limit }: ConflictsQuery,
-): Promise<ConflictsPage> {
+export async function listConflicts(context: ListContext, { after, limit }: ConflictsQuery): Promise<ConflictsPage> {
   const { incarnation, keys, store } = context;
   const to = after === undefined ? undefined : keys.ofNumber(keyKinds.conflict, placeOf(after, incarnation));
   const range = keys.range(keyKinds.conflict, undefined, to);

@@ -27,9 +27,7 @@ export interface ConflictPolicy {
 
 /** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
 const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
-  'single-leader': [
-    { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: false },
-  ],
+  'single-leader': [{ rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: false }],
   'multi-leader': [
     { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
     { rule: 'merge', inWrite: 'arrivals', joinsAllSides: false, forgetsBranches: true },

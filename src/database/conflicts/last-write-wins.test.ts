@@ -30,8 +30,7 @@ function lawfulSides(edits: readonly ModelEdit[]) {
   const isReplaced = ({ number }: ModelEdit) => edits.some(({ base }) => base === number);
   const timed = edits.filter(({ isTimed }) => isTimed);
   const latest = timed.at(-1)!;
-  const live = (some: readonly ModelEdit[]) =>
-    some.filter(({ deleted }) => !deleted).map(({ number }) => number);
+  const live = (some: readonly ModelEdit[]) => some.filter(({ deleted }) => !deleted).map(({ number }) => number);
   const must = live(edits.filter((each) => (each === latest || !each.isTimed) && !isReplaced(each)));
   return { must, oneOf: isReplaced(latest) ? live(timed) : [] };
 }
@@ -52,19 +51,14 @@ class Replicas {
   readonly nodes: Database[] = [];
   nowMs = 1_000_000;
   /** What each client has pulled, and its edit of that while it is away. */
-  readonly #clients = new Map<
-    number,
-    { leaves: ReplicatedRevision[]; made?: ReplicatedRevision; ms?: number }
-  >();
+  readonly #clients = new Map<number, { leaves: ReplicatedRevision[]; made?: ReplicatedRevision; ms?: number }>();
 
   async open(count: number, isLeaderless: boolean): Promise<void> {
     const clock = { ...systemClock, now: () => this.nowMs };
     for (let at = 0; at < count; at += 1) {
       if (isLeaderless) this.nodes.push(await openLeaderlessDatabase({ clock, resolver: 'last-write-wins' }));
       else {
-        this.nodes.push(
-          await (await openTestDatabases(undefined, clock, undefined, `n${at}`)).create('notes'),
-        );
+        this.nodes.push(await (await openTestDatabases(undefined, clock, undefined, `n${at}`)).create('notes'));
         await this.nodes[at]!.setResolver('last-write-wins');
       }
     }
@@ -92,25 +86,16 @@ class Replicas {
   async visit(client: number, node: Database, wish: Wish, hasClock: boolean): Promise<void> {
     const { leaves, made, ms } = this.#clients.get(client) ?? {};
     if (made !== undefined) return this.#push(client, node, made, ms);
-    if (leaves === undefined || leaves.length === 0)
-      return void this.#clients.set(client, { leaves: leavesOf(node) });
+    if (leaves === undefined || leaves.length === 0) return void this.#clients.set(client, { leaves: leavesOf(node) });
     const { base, content, deleted, isTimed } = this.#choose(leaves, wish, hasClock);
     const body = bodyOf(content);
-    const revision = deriveRevision(
-      { parents: [base!.revision], deleted, body, attachmentDigests: [] },
-      digest128,
-    );
+    const revision = deriveRevision({ parents: [base!.revision], deleted, body, attachmentDigests: [] }, digest128);
     const path = { start: generationOf(revision), ids: [digestOf(revision), ...base!.path.ids] };
     const own = { id: 'plan', revision, path, deleted, body, attachments: [], from: { user: undefined } };
     this.#clients.set(client, { leaves, made: own, ...(isTimed && { ms: this.nowMs }) });
   }
 
-  async #push(
-    client: number,
-    node: Database,
-    made: ReplicatedRevision,
-    ms: number | undefined,
-  ): Promise<void> {
+  async #push(client: number, node: Database, made: ReplicatedRevision, ms: number | undefined): Promise<void> {
     const stamp = { ms: this.nowMs, counter: 0, node: '>n0' };
     await node.insert([ms === undefined ? made : { ...made, stamp, ageMs: this.nowMs - ms }]);
     this.#clients.delete(client);
@@ -138,8 +123,7 @@ class Replicas {
 
   /** Brings the edits of all clients, and copies until nothing changes. */
   async meet(copyAround: () => Promise<void>): Promise<void> {
-    for (const [client, { made, ms }] of this.#clients)
-      if (made) await this.#push(client, this.node(client), made, ms);
+    for (const [client, { made, ms }] of this.#clients) if (made) await this.#push(client, this.node(client), made, ms);
     const places = () => this.nodes.map(({ place }) => place).join();
     for (let round = 0, before = ''; before !== places(); round += 1) {
       expect(round, 'rounds of merges').toBeLessThan(30);

@@ -124,9 +124,7 @@ it('gives a long text the state that it would get in place, once, also when the 
 
 it('writes a batch of many texts in its order', async () => {
   const { notes } = await openNotes();
-  const edits = Array.from({ length: 600 }, (_, at) =>
-    edit(`n${at % 599}`, { text: at === 0 ? long : 'short' }),
-  );
+  const edits = Array.from({ length: 600 }, (_, at) => edit(`n${at % 599}`, { text: at === 0 ? long : 'short' }));
   const kinds = (await notes.edit(edits)).map(({ kind }) => kind);
   expect(kinds).toEqual([...Array(599).fill('written'), 'failed']);
 });

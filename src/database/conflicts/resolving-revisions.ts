@@ -13,12 +13,7 @@ import { whileRoom } from '../writing/turn-cost.ts';
 const tombstone = { deleted: true, attachments: [], body: new TextEncoder().encode('{}'), stamp: undefined };
 
 /** Returns whether the document has changed. */
-export function storeResolution(
-  turn: Turn,
-  id: string,
-  result: Settlement,
-  settings: ApplySettings,
-): boolean {
+export function storeResolution(turn: Turn, id: string, result: Settlement, settings: ApplySettings): boolean {
   if (result.kind === 'ended') {
     // The document stays on the list of conflicts with the leaves that do not fit into this batch.
     for (const parent of whileRoom(turn, result.revisions)) {
@@ -29,8 +24,7 @@ export function storeResolution(
   }
   if (result.kind !== 'merged') return false;
   const made = [result.revision, ...(result.further ?? [])];
-  if (!made.every(({ attachments }) => attachments.every(({ blob }) => turn.willNameBlob(blob))))
-    return false;
+  if (!made.every(({ attachments }) => attachments.every(({ blob }) => turn.willNameBlob(blob)))) return false;
   for (const revision of made) add(turn, id, revision, settings);
   return true;
 }
@@ -55,7 +49,5 @@ export function isStillUseful({ graph }: Head, settlement: Settlement): boolean 
   if (further.some((step) => step.parents[0] !== revision)) return false;
   const parents = [...first.parents, ...further.flatMap((step) => step.parents.slice(1))];
   const isKnown = (each: Revision) => nodeOf(graph, each) !== undefined;
-  return (
-    !isKnown(revision) && parents.every(isKnown) && parents.filter((each) => isLeaf(graph, each)).length > 1
-  );
+  return !isKnown(revision) && parents.every(isKnown) && parents.filter((each) => isLeaf(graph, each)).length > 1;
 }

@@ -20,12 +20,7 @@ import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import { applyTogether } from '../writing/apply.ts';
 
-const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [
-  string,
-  string,
-  string,
-  string,
-];
+const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [string, string, string, string];
 const at = (ms: number): Stamp => ({ ms, counter: 0, node: 'n9' });
 
 function conflictsOf(database: Database, id: string): readonly Revision[] {

@@ -85,12 +85,7 @@ export function idsToMerge(turn: Turn, outcomes: readonly EditOutcome[]): Iterab
 }
 
 /** Undefined when the turn cannot afford it. */
-function resolveInTurn(
-  turn: Turn,
-  head: Head,
-  policy: ConflictPolicy,
-  digest: Digest,
-): Settlement | undefined {
+function resolveInTurn(turn: Turn, head: Head, policy: ConflictPolicy, digest: Digest): Settlement | undefined {
   const { joinsAllSides: neverEnds, rule } = policy;
   const leaves: ResolvableLeaf[] = [];
   for (const side of chooseAllSides(head, rule)) {

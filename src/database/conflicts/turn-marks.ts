@@ -15,12 +15,7 @@ import {
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { Runs } from '../../document/merge/edit-marks.ts';
 import { type Content, markOf } from '../../document/merge/marks.ts';
-import {
-  type History,
-  marksOfBrought,
-  marksOfOwn,
-  outlinedMarks,
-} from '../../document/merge/traced-marks.ts';
+import { type History, marksOfBrought, marksOfOwn, outlinedMarks } from '../../document/merge/traced-marks.ts';
 import type { Stamp } from '../../document/stamp.ts';
 import type { ReplicatedRevision } from '../model.ts';
 import type { Head } from '../storage/records.ts';
@@ -51,9 +46,7 @@ export function historyInTurn(turn: Turn, head: Head, digest: Digest): History {
 }
 
 export function marksOfEdit(turn: Turn, grown: Grown, digest: Digest): string | undefined {
-  return withinBudget(turn, grown, digest, (history) =>
-    marksOfOwn(history, grown.revision, { digest, runs }),
-  );
+  return withinBudget(turn, grown, digest, (history) => marksOfOwn(history, grown.revision, { digest, runs }));
 }
 
 /** The marks of a revision that a client has brought without any. */
@@ -66,12 +59,7 @@ export function marksOfArrival(turn: Turn, grown: Grown, digest: Digest): string
  * The side that merges have made of a revision, while they only gave it the changes of other sides. CouchDB's way to settle a conflict
  * is to write the winner and then to delete the other revisions that were read, which must still work after the first step.
  */
-export function continuedSide(
-  turn: Turn,
-  { graph, id }: Head,
-  base: Revision,
-  digest: Digest,
-): Revision | undefined {
+export function continuedSide(turn: Turn, { graph, id }: Head, base: Revision, digest: Digest): Revision | undefined {
   if (!turn.keepsMarks || !isInConflict(graph)) return undefined;
   return graph.leaves.slice(0, mergesInRowMax).find(({ deleted, revision: leaf }) => {
     const steps = generationOf(leaf) - generationOf(base);
@@ -110,8 +98,7 @@ export function keepOutlines(turn: Turn, head: Head, revisions: readonly Revisio
   const history = historyInTurn(turn, head, digest);
   const costMax = turn.cost + markingCostMax;
   for (const revision of revisions) {
-    const content =
-      needsMarks(head.graph, revision) && turn.cost < costMax ? history.contentOf(revision) : undefined;
+    const content = needsMarks(head.graph, revision) && turn.cost < costMax ? history.contentOf(revision) : undefined;
     const cost = content && costOfMarking(content);
     const fits = cost !== undefined && cost < markingCostMax;
     if (fits) turn.spend(cost);

@@ -14,9 +14,7 @@ import { CommitSignal } from './changes.ts';
 
 async function filled(count: number): Promise<Database> {
   const database = await openTestDatabase();
-  await database.edit(
-    Array.from({ length: count }, (_, n) => edit(`doc-${String(n).padStart(5, '0')}`, { n })),
-  );
+  await database.edit(Array.from({ length: count }, (_, n) => edit(`doc-${String(n).padStart(5, '0')}`, { n })));
   return database;
 }
 
@@ -28,12 +26,7 @@ describe('The changes feed', () => {
   it('has each document once, at its latest change', async () => {
     const database = await filled(3);
     const first = await database.read('doc-00000');
-    await write(
-      database,
-      'doc-00000',
-      { again: true },
-      first.kind === 'found' ? first.document.revision : '',
-    );
+    await write(database, 'doc-00000', { again: true }, first.kind === 'found' ? first.document.revision : '');
     const { rows } = await read(database);
     expect(rows.map((row) => row.id)).toEqual(['doc-00001', 'doc-00002', 'doc-00000']);
   });
@@ -57,9 +50,7 @@ describe('The changes feed', () => {
       most = Math.max(most, inTurn);
       return false;
     };
-    expect(
-      (await read(database, { filter: { kind: 'matcher', matches }, tenant: 'user:anna' })).rows,
-    ).toEqual([]);
+    expect((await read(database, { filter: { kind: 'matcher', matches }, tenant: 'user:anna' })).rows).toEqual([]);
     expect(most).toBeGreaterThan(1);
     expect(most).toBeLessThan(100);
   });
@@ -109,29 +100,26 @@ describe('The changes feed', () => {
       ]);
     });
 
-    it.each(['kept', 'compacted'])(
-      'when one changes during the read, and its old content is %s',
-      async (fate) => {
-        const store = createMemoryStore();
-        const database = await openTestDatabase(store);
-        const first = await write(database, 'a', {});
-        await database.edit(Array.from({ length: 70 }, (_, n) => edit(`doc-${n}`, {})));
-        const scan = store.scan.bind(store);
-        let second = first;
-        vi.spyOn(store, 'scan').mockImplementationOnce(async function* (...given) {
-          const chunks = scan(...given);
-          second = await write(database, 'a', { n: 1 }, first);
-          if (fate === 'compacted') database.compact();
-          await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
-          yield* chunks;
-        });
-        const { lastSequence, rows } = await read(database, query);
-        expect(rows).toHaveLength(71);
-        const shown = rows.find(({ id }) => id === 'a')?.document?.revision;
-        expect(shown).toBe(query.includeDocuments && (fate === 'kept' ? first : second));
-        expect((await read(database, { since: lastSequence })).rows.at(-1)?.revisions).toEqual([second]);
-      },
-    );
+    it.each(['kept', 'compacted'])('when one changes during the read, and its old content is %s', async (fate) => {
+      const store = createMemoryStore();
+      const database = await openTestDatabase(store);
+      const first = await write(database, 'a', {});
+      await database.edit(Array.from({ length: 70 }, (_, n) => edit(`doc-${n}`, {})));
+      const scan = store.scan.bind(store);
+      let second = first;
+      vi.spyOn(store, 'scan').mockImplementationOnce(async function* (...given) {
+        const chunks = scan(...given);
+        second = await write(database, 'a', { n: 1 }, first);
+        if (fate === 'compacted') database.compact();
+        await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
+        yield* chunks;
+      });
+      const { lastSequence, rows } = await read(database, query);
+      expect(rows).toHaveLength(71);
+      const shown = rows.find(({ id }) => id === 'a')?.document?.revision;
+      expect(shown).toBe(query.includeDocuments && (fate === 'kept' ? first : second));
+      expect((await read(database, { since: lastSequence })).rows.at(-1)?.revisions).toEqual([second]);
+    });
   });
 
   it('goes on after any token it gave, and counts what is pending', async () => {
@@ -191,9 +179,7 @@ describe('The changes feed', () => {
   it('filters by ids and by what a document says, and counts the limit after filtering', async () => {
     const database = await filled(50);
     const ids = new Set(['doc-00007', 'doc-00030']);
-    expect((await read(database, { filter: { kind: 'ids', ids } })).rows.map((row) => row.id)).toEqual([
-      ...ids,
-    ]);
+    expect((await read(database, { filter: { kind: 'ids', ids } })).rows.map((row) => row.id)).toEqual([...ids]);
     const odd = {
       kind: 'matcher',
       matches: (document: { id: string }) => /[13579]$/.test(document.id),
@@ -235,9 +221,9 @@ describe('The list of all documents', () => {
     expect(await ids({ startKey: 'doc-00003', endKey: 'doc-00005' })).toEqual([3, 4, 5]);
     expect(await ids({ startKey: 'doc-00003', endKey: 'doc-00005', inclusiveEnd: false })).toEqual([3, 4]);
     expect(await ids({ startKey: 'doc-00005', endKey: 'doc-00003', descending: true })).toEqual([5, 4, 3]);
-    expect(
-      await ids({ startKey: 'doc-00005', endKey: 'doc-00003', descending: true, inclusiveEnd: false }),
-    ).toEqual([5, 4]);
+    expect(await ids({ startKey: 'doc-00005', endKey: 'doc-00003', descending: true, inclusiveEnd: false })).toEqual([
+      5, 4,
+    ]);
     expect(await ids({ skip: 2, limit: 3 })).toEqual([2, 3, 4]);
     expect(await ids({ startKey: 'doc-00005', endKey: 'doc-00003' })).toEqual([]);
     expect(await ids({ limit: 0 })).toEqual([]);
@@ -247,11 +233,7 @@ describe('The list of all documents', () => {
     const database = await filled(2);
     await database.insert([arrival('gone', 1, ['a'.repeat(32)], {}, true)]);
     const rows = database.allDocumentsByIds(['gone', 'doc-00001', 'nobody']);
-    expect(rows.map((row) => row && [row.id, row.deleted])).toEqual([
-      ['gone', true],
-      ['doc-00001', false],
-      undefined,
-    ]);
+    expect(rows.map((row) => row && [row.id, row.deleted])).toEqual([['gone', true], ['doc-00001', false], undefined]);
   });
 });
 

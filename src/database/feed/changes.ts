@@ -162,8 +162,7 @@ class FeedReader {
       }
       for await (const entries of chunks) {
         const { filter } = this.#query;
-        const batches =
-          filter?.kind === 'function' ? this.#filtered(entries, filter.passes) : this.#batchesOf(entries);
+        const batches = filter?.kind === 'function' ? this.#filtered(entries, filter.passes) : this.#batchesOf(entries);
         for await (const rows of batches) {
           if (this.#query.signal?.aborted === true) return;
           // Counting the pending changes takes a while, so the documents are passed on before.
@@ -221,9 +220,7 @@ class FeedReader {
       if (pause !== undefined) await pause;
       const record = decodeChange(value);
       const row =
-        filter?.kind === 'matcher'
-          ? await this.#matchedRow(place, record, filter.matches)
-          : this.#row(place, record);
+        filter?.kind === 'matcher' ? await this.#matchedRow(place, record, filter.matches) : this.#row(place, record);
       this.place = place;
       if (row === undefined) continue;
       rows.push(row);
@@ -281,8 +278,7 @@ class FeedReader {
     const { id, winner } = record;
     const shown = this.#document(id, winner)?.revision;
     if (shown === undefined) return [];
-    const leaves =
-      this.#query.style === 'all_docs' ? [...new Set([shown, ...this.#leaves(record)])] : [shown];
+    const leaves = this.#query.style === 'all_docs' ? [...new Set([shown, ...this.#leaves(record)])] : [shown];
     const opened = [...openRevisions(this.#context, id, leaves, { path: true })];
     return opened.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
   }

@@ -38,8 +38,7 @@ function interruptibleStore(): { readonly store: MemoryStore; during: (() => Pro
 
 async function contents(feed: IndexFeed): Promise<Readonly<Record<string, string | undefined>>> {
   const found: Record<string, string | undefined> = {};
-  for await (const { document, id } of feed.changes)
-    found[id] = document && Buffer.from(document.body).toString();
+  for await (const { document, id } of feed.changes) found[id] = document && Buffer.from(document.body).toString();
   return found;
 }
 

@@ -84,8 +84,7 @@ export function indexFeed(context: IndexFeedContext, seen: IndexedPlace | undefi
   const through = (at: number) => placeIn(context, at, vanished.purged);
   async function* changes(): AsyncGenerator<IndexChange> {
     // A purged document that was written again exists now, and comes again at its new place.
-    for (const id of new Set(missed))
-      yield { id, document: documentNow(context, id), through: through(from) };
+    for (const id of new Set(missed)) yield { id, document: documentNow(context, id), through: through(from) };
     for await (const chunk of entries) {
       for (const { key, value } of chunk) {
         const record = decodeChange(value);

@@ -1,11 +1,6 @@
 import { expect, it } from 'vitest';
 import { collectChanges, write } from '../../../test/support/memory-database.ts';
-import {
-  applyInBatches,
-  openReplica,
-  TestLog,
-  type TestReplica,
-} from '../../../test/support/scripted-log.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
 import { transfer } from '../../../test/support/state-transfer.ts';
 import { decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
@@ -26,11 +21,7 @@ async function loggedEntries(): Promise<readonly CommittedEntry[]> {
 }
 
 /** @param chapters one for each write; `-` for a write that names none, as those of earlier releases */
-async function replicaOf(
-  entries: readonly CommittedEntry[],
-  chapters: string,
-  batch = 1,
-): Promise<TestReplica> {
+async function replicaOf(entries: readonly CommittedEntry[], chapters: string, batch = 1): Promise<TestReplica> {
   const names = [...chapters];
   const renamed = entries.slice(0, entries.length - ids.length + names.length).map((entry) => {
     const command = decodeCommand(entry.data);

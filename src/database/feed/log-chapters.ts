@@ -31,9 +31,7 @@ export class LogChapters {
     if (present === undefined) return new LogChapters([]);
     const record = unlessLost(() => store.get(keys.single(keyKinds.logChapters)));
     // If the disk has lost the record, the readers of earlier chapters begin again.
-    return new LogChapters(
-      record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }],
-    );
+    return new LogChapters(record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }]);
   }
 
   with(begun: Chapter): LogChapters {

@@ -14,11 +14,7 @@ test('a reader has seen of another feed what was here when it was at its place',
     { incarnation: n2, place: 8 },
     { incarnation: n3, place: 2 },
   ]);
-  expect([feeds.nextAfter(0), feeds.nextAfter(5), feeds.nextAfter(9)]).toEqual([
-    5,
-    9,
-    Number.POSITIVE_INFINITY,
-  ]);
+  expect([feeds.nextAfter(0), feeds.nextAfter(5), feeds.nextAfter(9)]).toEqual([5, 9, Number.POSITIVE_INFINITY]);
 });
 
 test('a place of a feed that was put back is not the same place of its earlier run', () => {

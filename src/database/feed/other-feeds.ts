@@ -53,10 +53,7 @@ export class OtherFeeds {
   note(here: number, there: Position): void {
     const { incarnation } = there;
     if (!this.includes(there))
-      this.#furthest = [there, ...this.#furthest.filter((each) => !isOfChapter(each, there))].slice(
-        0,
-        chaptersMax,
-      );
+      this.#furthest = [there, ...this.#furthest.filter((each) => !isOfChapter(each, there))].slice(0, chaptersMax);
     const { distance, kept } = this.#notes.get(incarnation) ?? { distance: 1, kept: [] };
     const last = kept.at(-1);
     if (last !== undefined && last.there.place >= there.place) return;
@@ -67,18 +64,14 @@ export class OtherFeeds {
     const wider = isFull ? distance * 2 : distance;
     this.#notes.set(incarnation, {
       distance: wider,
-      kept: isFull
-        ? notes.filter(({ number }, at) => number % wider === 0 || at === notes.length - 1)
-        : notes,
+      kept: isFull ? notes.filter(({ number }, at) => number % wider === 0 || at === notes.length - 1) : notes,
     });
     this.version += 1;
   }
 
   /** The places in other feeds up to which a reader has seen everything, when it has read up to `place` here. */
   seenAt(place: number): Position[] {
-    return [...this.#notes.values()].flatMap(
-      ({ kept }) => kept.findLast(({ here }) => here <= place)?.there ?? [],
-    );
+    return [...this.#notes.values()].flatMap(({ kept }) => kept.findLast(({ here }) => here <= place)?.there ?? []);
   }
 
   /** The place up to which everything of another feed is here. */

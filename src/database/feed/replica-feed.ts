@@ -20,14 +20,7 @@ import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { ChangesBatch, ChangesQuery } from '../model.ts';
 import type { TurnResult } from '../writing/turn.ts';
-import {
-  type ChangesContext,
-  type ComingCommit,
-  CommitSignal,
-  changes,
-  pendingAfter,
-  startOf,
-} from './changes.ts';
+import { type ChangesContext, type ComingCommit, CommitSignal, changes, pendingAfter, startOf } from './changes.ts';
 import { FeedChapters } from './feed-chapters.ts';
 import { type FeedPast, readPast } from './feed-past.ts';
 import { hasReached, type IndexedPlace, type IndexFeed, indexedNow, indexFeed } from './index-feed.ts';
@@ -145,8 +138,7 @@ export class ReplicaFeed {
 
   /** This feed has the places of its former bases, and their chapters too. */
   #hasRewritten(position: Position): boolean {
-    const isBase = ({ end, incarnation }: FormerFeed) =>
-      end !== undefined && incarnation === position.incarnation;
+    const isBase = ({ end, incarnation }: FormerFeed) => end !== undefined && incarnation === position.incarnation;
     const hasPlaces = position.incarnation === this.#incarnation || this.#past.feeds.some(isBase);
     return hasPlaces && this.#logChapters.hasRewritten(position);
   }

@@ -13,18 +13,10 @@ export function mayShowPlace({ keys, store }: DocumentContext, place: number): b
 }
 
 export function mayShowChange({ keys, store }: DocumentContext, id: string, after: number): boolean {
-  return mayHold(
-    store,
-    keys.ofText(keyKinds.head, id),
-    (record) => decodeHeadSummary(record).sequence > after,
-  );
+  return mayHold(store, keys.ofText(keyKinds.head, id), (record) => decodeHeadSummary(record).sequence > after);
 }
 
-function mayHold(
-  store: DocumentContext['store'],
-  key: Uint8Array,
-  holds: (record: Uint8Array) => boolean,
-): boolean {
+function mayHold(store: DocumentContext['store'], key: Uint8Array, holds: (record: Uint8Array) => boolean): boolean {
   try {
     const record = store.get(key);
     return record !== undefined && holds(record);

@@ -85,10 +85,7 @@ describe('the ids of a bucket', () => {
     for (const { key, value } of await recordsOf(store, 'j')) {
       const bytes = Buffer.from(value);
       const sums = bytes.subarray(4, 4 + 18 * bytes.readUInt32BE());
-      operations.push(
-        { kind: 'delete', key },
-        { kind: 'put', key: ofKind(key, 'd', key.subarray(6)), value: sums },
-      );
+      operations.push({ kind: 'delete', key }, { kind: 'put', key: ofKind(key, 'd', key.subarray(6)), value: sums });
       for (const { bucket, id } of decodePlacedIds(bytes, 4 + sums.length)) {
         const place = Buffer.concat([Uint8Array.of(bucket >>> 8, bucket), Buffer.from(id)]);
         operations.push({ kind: 'put', key: ofKind(key, 'i', place), value: new Uint8Array(0) });

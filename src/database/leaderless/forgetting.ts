@@ -56,9 +56,7 @@ export function unburiedHead(turn: Turn, id: string): Head | undefined {
 export function applyForgetting(turn: Turn, id: string, leaves: readonly Revision[]): boolean {
   const head = turn.head(id);
   if (head === undefined) return false;
-  const isKnownDead = head.graph.leaves.every(
-    ({ deleted, revision }) => deleted && leaves.includes(revision),
-  );
+  const isKnownDead = head.graph.leaves.every(({ deleted, revision }) => deleted && leaves.includes(revision));
   if (isKnownDead) bury(turn, head, graveGraph(head.graph));
   return isKnownDead;
 }
@@ -132,8 +130,7 @@ function learn(turn: Turn, head: Head, joined: RevisionGraph): void {
 /** Marks the bodies of all leaves as stored. Those of forgotten tombstones are empty. */
 function withStoredLeaves(graph: RevisionGraph): RevisionGraph {
   const isLeafOf = new Set(graph.leaves);
-  const stored = (node: RevisionNode) =>
-    node.stored || !isLeafOf.has(node) ? node : { ...node, stored: true };
+  const stored = (node: RevisionNode) => (node.stored || !isLeafOf.has(node) ? node : { ...node, stored: true });
   return graphOf(graph.nodes.map(stored));
 }
 

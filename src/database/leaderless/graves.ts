@@ -84,9 +84,7 @@ export class TurnGraves {
       if (graph === committed) continue;
       count += (graph === undefined ? 0 : 1) - (committed === undefined ? 0 : 1);
       const key = this.#context.keys.grave(idDigest);
-      operations.push(
-        graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeGraph(graph) },
-      );
+      operations.push(graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeGraph(graph) });
     }
     return count;
   }

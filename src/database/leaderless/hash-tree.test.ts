@@ -148,24 +148,20 @@ describe('the hash tree of a leaderless database', () => {
   it('is equal for equal contents, in whatever order they came', async () => {
     const revision = fc.record({ id, path: fc.array(fc.nat(3), { minLength: 1, maxLength: 3 }) });
     await fc.assert(
-      fc.asyncProperty(
-        fc.array(revision, { maxLength: 10 }),
-        fc.infiniteStream(fc.nat()),
-        async (all, order) => {
-          const arrivals = all.map((one) => {
-            const path = pathOf(one.path);
-            return arrival(one.id, path.length, path);
-          });
-          const shuffled = arrivals
-            .map((value) => ({ value, place: order.next().value as number }))
-            .sort((a, b) => a.place - b.place);
-          const [left, right] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
-          await left.insert(arrivals);
-          for (const { value } of shuffled) await right.insert([value]);
-          expect(await rootOf(right)).toBe(await rootOf(left));
-          expect(await entriesOf(right, ids)).toEqual(await entriesOf(left, ids));
-        },
-      ),
+      fc.asyncProperty(fc.array(revision, { maxLength: 10 }), fc.infiniteStream(fc.nat()), async (all, order) => {
+        const arrivals = all.map((one) => {
+          const path = pathOf(one.path);
+          return arrival(one.id, path.length, path);
+        });
+        const shuffled = arrivals
+          .map((value) => ({ value, place: order.next().value as number }))
+          .sort((a, b) => a.place - b.place);
+        const [left, right] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
+        await left.insert(arrivals);
+        for (const { value } of shuffled) await right.insert([value]);
+        expect(await rootOf(right)).toBe(await rootOf(left));
+        expect(await entriesOf(right, ids)).toEqual(await entriesOf(left, ids));
+      }),
       { numRuns: 25 },
     );
   });

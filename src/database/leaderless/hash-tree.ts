@@ -67,10 +67,7 @@ const noIds: EncodedIds = { bytes: new Uint8Array(0), count: 0 };
 
 /** A set of parts, with one bit for each. */
 type Parts = bigint;
-const partBits: readonly Parts[] = Array.from(
-  { length: bucketCount / partBuckets },
-  (_, part) => 1n << BigInt(part),
-);
+const partBits: readonly Parts[] = Array.from({ length: bucketCount / partBuckets }, (_, part) => 1n << BigInt(part));
 
 export class HashTree {
   readonly #context: HashTreeContext;
@@ -211,8 +208,7 @@ class OpenedSums {
     for await (const entries of store.scan(keys.range(keyKinds.hashPart), { onLost })) {
       for (const { key, value } of entries) {
         const first = numberOf(key) * partBuckets;
-        for (let index = 0; index < partBuckets; index++)
-          this.#readSum(first + index, value, index * sumBytes);
+        for (let index = 0; index < partBuckets; index++) this.#readSum(first + index, value, index * sumBytes);
       }
     }
     for await (const entries of store.scan(keys.range(keyKinds.earlierHashDelta), { onLost })) {
@@ -285,11 +281,7 @@ export class TurnSums {
    * Replaces the contribution of an id's old leaves by that of its new ones. Undefined: there were none, or there are
    * none now.
    */
-  replace(
-    idDigest: string,
-    before: readonly Revision[] | undefined,
-    now: readonly Revision[] | undefined,
-  ): void {
+  replace(idDigest: string, before: readonly Revision[] | undefined, now: readonly Revision[] | undefined): void {
     if (before === undefined && now === undefined) return;
     const place = this.#placeOf(bucketOf(idDigest));
     if (before !== undefined) this.#sums.subtract(place, contributionOf(idDigest, before, this.#digest));

@@ -56,8 +56,7 @@ const NO_COUNTS: LeaderlessCounters = {
 /** The counters with which a replica goes on whose database may have had another strategy before. */
 export function countersAfterSwitch(counters: Counters, isLeaderless: boolean): Counters {
   const { lastSequence, leaderless, seen = beforeAllStamps } = counters;
-  if (!isLeaderless)
-    return leaderless ? { ...counters, seen: laterStampTime(seen, leaderless.seen) } : counters;
+  if (!isLeaderless) return leaderless ? { ...counters, seen: laterStampTime(seen, leaderless.seen) } : counters;
   if (lastSequence === 0) return counters;
   const own: LeaderlessCounters = leaderless ?? { ...NO_COUNTS, isTreeStale: true };
   return { ...counters, leaderless: { ...own, seen: laterStampTime(own.seen, seen) } };

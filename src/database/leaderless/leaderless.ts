@@ -134,8 +134,7 @@ export class LeaderlessPart {
   async bury(graves: readonly Pick<Grave, 'idDigest' | 'graph'>[]): Promise<number> {
     if (this.isTreeStale) throw failure('service_unavailable', treeIsBeingBuilt);
     const buried = [];
-    for (const { graph, idDigest } of graves)
-      buried.push({ graph, idDigest, id: await this.tree.idOf(idDigest) });
+    for (const { graph, idDigest } of graves) buried.push({ graph, idDigest, id: await this.tree.idOf(idDigest) });
     const outcomes = await this.#inTasks(buried, applyBurial);
     return outcomes.filter((outcome) => outcome === 'full').length;
   }
@@ -157,9 +156,7 @@ export class LeaderlessPart {
    * outcome names the resulting revision, or is `not_found`.
    */
   acceptQuarantined(revisions: readonly NamedRevision[]): Promise<EditOutcome[]> {
-    return this.#inTasks(revisions, (turn, named) =>
-      applyAccepted(turn, named, this.#database.applySettings()),
-    );
+    return this.#inTasks(revisions, (turn, named) => applyAccepted(turn, named, this.#database.applySettings()));
   }
 
   /** Deletes revisions from quarantine. False for those that were not there. */
@@ -169,10 +166,7 @@ export class LeaderlessPart {
     );
   }
 
-  async #inTasks<Item, Result>(
-    items: readonly Item[],
-    work: (turn: Turn, item: Item) => Result,
-  ): Promise<Result[]> {
+  async #inTasks<Item, Result>(items: readonly Item[], work: (turn: Turn, item: Item) => Result): Promise<Result[]> {
     const results: Result[] = [];
     for (let at = 0; at < items.length; at += documentsPerTask) {
       const part = items.slice(at, at + documentsPerTask);
@@ -185,11 +179,7 @@ export class LeaderlessPart {
 }
 
 /** The committed state of a leaderless database; see {@link LeaderlessPart.committed}. */
-export function committedOf({
-  leaderless,
-}: {
-  readonly leaderless: LeaderlessPart | undefined;
-}): DocumentContext {
+export function committedOf({ leaderless }: { readonly leaderless: LeaderlessPart | undefined }): DocumentContext {
   assert(leaderless !== undefined, 'the database is leaderless');
   return leaderless.committed;
 }

@@ -119,8 +119,7 @@ export class TurnQuarantine {
     const change = this.#change(revision.id, revision.revision);
     if (change.record !== undefined) return true;
     const record = encodeQuarantined(revision);
-    const fits =
-      this.#count < QUARANTINE_REVISIONS_MAX && this.#bytes + record.length <= QUARANTINE_BYTES_MAX;
+    const fits = this.#count < QUARANTINE_REVISIONS_MAX && this.#bytes + record.length <= QUARANTINE_BYTES_MAX;
     if (fits) this.#set(change, record);
     return fits;
   }

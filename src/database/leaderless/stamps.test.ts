@@ -63,10 +63,7 @@ describe('the stamps of a leaderless database', () => {
         { ...arrival('x', 1, [b]), stamp },
       ]);
     }
-    expect([stampOf(database, 'x', `1-${a}`), stampOf(database, 'x', `1-${b}`)]).toEqual([
-      at(3, 1),
-      at(3, 1),
-    ]);
+    expect([stampOf(database, 'x', `1-${a}`), stampOf(database, 'x', `1-${b}`)]).toEqual([at(3, 1), at(3, 1)]);
     expect(database.currentSequence()).toBe(sequence);
     expect(bodyValue(database, 'x', `1-${a}`)).toEqual({ loses: true });
   });
@@ -83,9 +80,7 @@ describe('the stamps of a leaderless database', () => {
   it('are refused, and nothing of the revision kept, when they are none', async () => {
     const database = await openLeaderlessDatabase();
     for (const stamp of [at(-1), at(1, 70_000), at(2 ** 48), at(1, 0, 'n'.repeat(256))]) {
-      expect(await database.insert([{ ...arrival('x', 1, [a]), stamp }])).toMatchObject([
-        { error: { status: 400 } },
-      ]);
+      expect(await database.insert([{ ...arrival('x', 1, [a]), stamp }])).toMatchObject([{ error: { status: 400 } }]);
     }
     expect(database.read('x')).toEqual({ kind: 'missing' });
   });
@@ -157,9 +152,7 @@ describe('a merge that arrives', () => {
       [`1-${b}`, 'x'],
     ] as unknown as Revision[][];
     for (const parentsOf of wrong) {
-      expect(await database.insert([{ ...merge, parents: parentsOf }])).toMatchObject([
-        { error: { status: 400 } },
-      ]);
+      expect(await database.insert([{ ...merge, parents: parentsOf }])).toMatchObject([{ error: { status: 400 } }]);
     }
   });
 });

@@ -34,12 +34,9 @@ async function expectTrueTree(database: Database): Promise<void> {
   const { keys, store } = database.inTurn;
   const { tree } = database.leaderless!;
   const root = new Sums(1);
-  for (const { id, revisions } of (await collectChanges(database.changes({ since: '0', style: 'all_docs' })))
-    .rows) {
+  for (const { id, revisions } of (await collectChanges(database.changes({ since: '0', style: 'all_docs' }))).rows) {
     root.add(0, contributionOf(idDigestOf(id, digest128), revisions, digest128));
-    expect(await tree.entries(bucketOf(idDigestOf(id, digest128)))).toContainEqual(
-      expect.objectContaining({ id }),
-    );
+    expect(await tree.entries(bucketOf(idDigestOf(id, digest128)))).toContainEqual(expect.objectContaining({ id }));
   }
   const graves = ['a', 'b', 'c', 'm', 'z'].flatMap((id) => {
     const leaves = database.leaderless!.grave(id)?.leaves.map(({ revision }) => revision);
@@ -55,27 +52,20 @@ describe('a database that becomes leaderless', () => {
   it('gets the hash tree of its documents and graves while it is written, however often it has switched', async () => {
     const strategies = fc.constantFrom('leaderless', 'multi-leader');
     await fc.assert(
-      fc.asyncProperty(
-        strategies,
-        fc.array(anyWrites(), { minLength: 2, maxLength: 4 }),
-        async (first, times) => {
-          const { databases } = await liveNode(first);
-          for (const writes of times) {
-            const database = databases.get('notes');
-            for (const each of writes) await makeWrite(database, each);
-            if (database.leaderless !== undefined) {
-              await database.mending.countMissing();
-              expect(database.leaderless.isTreeStale).toBe(false);
-              await expectTrueTree(database);
-            }
-            await switchTo(
-              databases,
-              database.leaderless === undefined ? leaderlessReplication() : multiLeader,
-            );
+      fc.asyncProperty(strategies, fc.array(anyWrites(), { minLength: 2, maxLength: 4 }), async (first, times) => {
+        const { databases } = await liveNode(first);
+        for (const writes of times) {
+          const database = databases.get('notes');
+          for (const each of writes) await makeWrite(database, each);
+          if (database.leaderless !== undefined) {
+            await database.mending.countMissing();
+            expect(database.leaderless.isTreeStale).toBe(false);
+            await expectTrueTree(database);
           }
-          await databases.close();
-        },
-      ),
+          await switchTo(databases, database.leaderless === undefined ? leaderlessReplication() : multiLeader);
+        }
+        await databases.close();
+      }),
       { numRuns: 20 },
     );
   });
@@ -102,9 +92,7 @@ describe('a grave in a database that is no longer leaderless', () => {
   }
 
   const feedOf = async (database: Database) =>
-    (await collectChanges(database.changes({ since: '0', style: 'all_docs' }))).rows.map(
-      ({ revisions }) => revisions,
-    );
+    (await collectChanges(database.changes({ since: '0', style: 'all_docs' }))).rows.map(({ revisions }) => revisions);
 
   it('keeps an old revision dead, and shows its bringer the deletion', async () => {
     const database = await buried();

@@ -60,11 +60,7 @@ export function* joinedReader(
 }
 
 /** Reads a document as if it had exactly these leaves, whatever this replica has. */
-export function readerOf(
-  database: Database,
-  id: string,
-  leaves: readonly ReplicatedRevision[],
-): Steps<DocumentReader> {
+export function readerOf(database: Database, id: string, leaves: readonly ReplicatedRevision[]): Steps<DocumentReader> {
   return readerAfter(database, leaves, (turn) => turn.setHead(id, undefined));
 }
 

@@ -2,12 +2,7 @@
 
 import { horizonOf } from '../../document/graph/old-branches.ts';
 import { type Digest, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
-import {
-  emptyGraph,
-  indexOfRevision,
-  nodeOf,
-  type RevisionGraph,
-} from '../../document/graph/revision-graph.ts';
+import { emptyGraph, indexOfRevision, nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
   endsWithoutWayBack,
   latestLeavesOf,
@@ -34,13 +29,7 @@ import type {
   RevisionInfo,
 } from '../model.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
-import {
-  decodeBody,
-  decodeHead,
-  decodeHeadBody,
-  decodeHeadSummary,
-  decodeNodeCount,
-} from '../storage/records.ts';
+import { decodeBody, decodeHead, decodeHeadBody, decodeHeadSummary, decodeNodeCount } from '../storage/records.ts';
 import { readMarks } from '../storage/stored-marks.ts';
 
 const EMPTY_BODY = new TextEncoder().encode('{}');
@@ -138,8 +127,7 @@ export function* openRevisions(
   const { last } = options;
   const source = { id, head: last?.head?.id === id ? last.head : headOf(context, id) };
   if (last !== undefined) last.head = source.head;
-  const revisions =
-    source.head === undefined ? wanted : revisionsToOpen(context, source.head, wanted, options);
+  const revisions = source.head === undefined ? wanted : revisionsToOpen(context, source.head, wanted, options);
   if (revisions === 'all') return;
   for (const revision of revisions) yield openNext(context, source, revision, options);
 }
@@ -182,9 +170,7 @@ export function headOf(context: DocumentContext, id: string): Head | undefined {
 
 /** Reads nothing in a database that keeps no marks, and nothing for a first revision, whose marks follow from its id. */
 export function marksOf(context: DocumentContext, id: string, revision: Revision): string | undefined {
-  return context.keepsMarks?.() === true && generationOf(revision) > 1
-    ? readMarks(context, id, revision)
-    : undefined;
+  return context.keepsMarks?.() === true && generationOf(revision) > 1 ? readMarks(context, id, revision) : undefined;
 }
 
 /** See old-branches.ts. */
@@ -248,12 +234,7 @@ function withoutOldEnds(
   return revisions.filter((revision) => !(hasDerivedForm(revision) && generationOf(revision) <= through));
 }
 
-export function openIn(
-  context: DocumentContext,
-  head: Head,
-  text: string,
-  options: OpenOptions,
-): OpenRevision {
+export function openIn(context: DocumentContext, head: Head, text: string, options: OpenOptions): OpenRevision {
   const revision = parseRevision(text);
   const body = revision === undefined ? undefined : bodyOf(context, head, revision);
   if (revision === undefined || body === undefined) return { kind: 'missing', revision: text };
@@ -293,13 +274,11 @@ function describe(
   const node = nodeOf(graph, revision);
   const deleted = node?.deleted ?? true;
   const parents = node?.parents ?? [];
-  const others =
-    options.conflicts === true || options.deletedConflicts === true ? othersOf(context, head) : [];
+  const others = options.conflicts === true || options.deletedConflicts === true ? othersOf(context, head) : [];
   const conflicts = others.filter((leaf) => !leaf.deleted).map((leaf) => leaf.revision);
   const deletedConflicts = others.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision);
   const showsPath = options.path === true;
-  const path =
-    showsPath || options.revisionsInfo === true ? treePath(context, graph, revision, pathUntil) : undefined;
+  const path = showsPath || options.revisionsInfo === true ? treePath(context, graph, revision, pathUntil) : undefined;
   return {
     id,
     revision,
@@ -309,26 +288,16 @@ function describe(
     stamp,
     path: showsPath ? path : undefined,
     parents: showsPath && parents.length > 1 ? parents : undefined,
-    revisionsInfo:
-      path && options.revisionsInfo === true ? revisionsInfo(graph, path.start, path.ids) : undefined,
+    revisionsInfo: path && options.revisionsInfo === true ? revisionsInfo(graph, path.start, path.ids) : undefined,
     conflicts: options.conflicts === true && conflicts.length > 0 ? conflicts : undefined,
-    deletedConflicts:
-      options.deletedConflicts === true && deletedConflicts.length > 0 ? deletedConflicts : undefined,
+    deletedConflicts: options.deletedConflicts === true && deletedConflicts.length > 0 ? deletedConflicts : undefined,
     localSequence: options.localSequence === true ? head.sequence : undefined,
   };
 }
 
-function treePath(
-  context: DocumentContext,
-  graph: RevisionGraph,
-  revision: Revision,
-  until?: ReadonlySet<Revision>,
-) {
-  const parent =
-    nodeOf(graph, revision) !== undefined ? undefined : mergedParentOf(graph, revision, context.digest);
-  return parent === undefined
-    ? pathOf(graph, revision, until)
-    : pathOfDerived(graph, revision, parent, until);
+function treePath(context: DocumentContext, graph: RevisionGraph, revision: Revision, until?: ReadonlySet<Revision>) {
+  const parent = nodeOf(graph, revision) !== undefined ? undefined : mergedParentOf(graph, revision, context.digest);
+  return parent === undefined ? pathOf(graph, revision, until) : pathOfDerived(graph, revision, parent, until);
 }
 
 function othersOf(context: DocumentContext, head: Head) {

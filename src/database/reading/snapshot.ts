@@ -74,9 +74,7 @@ function* leavesOf(context: ReadContext, head: Head): Generator<DocumentRevision
   /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */
   const given = new Set<Revision>();
   const wanted = (areEnds: boolean) =>
-    leaves
-      .filter(({ derivedFrom }) => (derivedFrom !== undefined) === areEnds)
-      .map(({ revision }) => revision);
+    leaves.filter(({ derivedFrom }) => (derivedFrom !== undefined) === areEnds).map(({ revision }) => revision);
   for (const areEnds of leaves.length > graph.leaves.length ? [false, true] : [false]) {
     const options = { path: true, pathUntil: areEnds ? given : undefined };
     for (const revision of wanted(areEnds)) {
@@ -87,8 +85,7 @@ function* leavesOf(context: ReadContext, head: Head): Generator<DocumentRevision
       // A losing leaf that was purged in the meantime is left out.
       if (leaf?.kind !== 'found') continue;
       const { ids, start } = leaf.document.path!;
-      if (leaves.length > 1)
-        for (const [back, digest] of ids.entries()) given.add(revisionOf(start - back, digest));
+      if (leaves.length > 1) for (const [back, digest] of ids.entries()) given.add(revisionOf(start - back, digest));
       yield leaf.document;
     }
   }

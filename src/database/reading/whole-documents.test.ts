@@ -17,11 +17,7 @@ const merged = {
 };
 
 /** The revisions of an edit, in the form for the other replicas. */
-async function sentBy(
-  database: Database,
-  base: string,
-  isDeleted: boolean,
-): Promise<readonly WholeRevision[]> {
+async function sentBy(database: Database, base: string, isDeleted: boolean): Promise<readonly WholeRevision[]> {
   return database.submit((turn) => {
     const outcome = applyEdit(turn, edit('x', {}, base, isDeleted), database.applySettings());
     if (outcome.kind === 'failed') throw outcome.error;

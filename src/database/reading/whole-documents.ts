@@ -5,13 +5,7 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import {
-  type Digest,
-  digestOf,
-  generationOf,
-  type Revision,
-  revisionOf,
-} from '../../document/graph/revision.ts';
+import { type Digest, digestOf, generationOf, type Revision, revisionOf } from '../../document/graph/revision.ts';
 import { nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { pathOf, pathOfDerived } from '../../document/graph/revision-path.ts';
 import { derivedTombstone, mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
@@ -61,11 +55,8 @@ export function wholeDocument(
   wanted: 'all' | readonly string[],
   { last, pathUntil }: Pick<OpenOptions, 'last' | 'pathUntil'> = {},
 ): readonly WholeRevision[] {
-  return [...openRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap(
-    (leaf) =>
-      leaf.kind === 'found'
-        ? [wholeRevision(leaf.document, marksOf(context, id, leaf.document.revision))]
-        : [],
+  return [...openRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap((leaf) =>
+    leaf.kind === 'found' ? [wholeRevision(leaf.document, marksOf(context, id, leaf.document.revision))] : [],
   );
 }
 

@@ -68,11 +68,7 @@ export class DocumentRepair extends BackgroundTask {
       } catch (error) {
         // The database was deleted, or the disk refuses. Any other error is a defect.
         if (!(error instanceof TercetError)) throw error;
-        this.#tell(
-          'warn',
-          { database: name, err: error },
-          `${name}: the damage by the disk cannot be repaired now`,
-        );
+        this.#tell('warn', { database: name, err: error }, `${name}: the damage by the disk cannot be repaired now`);
       }
     }
   }
@@ -114,11 +110,7 @@ export class DocumentRepair extends BackgroundTask {
       case 'forget':
         return database.mending.forget(id, copies.forgotten.get(id) ?? []);
       case 'wait':
-        return this.#tell(
-          'warn',
-          { ...about, silent: copies.silent },
-          'a damaged document waits for other nodes',
-        );
+        return this.#tell('warn', { ...about, silent: copies.silent }, 'a damaged document waits for other nodes');
       case 'give_up':
         database.mending.giveUp(id);
         return this.#tellGivenUp(database, id);
@@ -136,10 +128,7 @@ export class DocumentRepair extends BackgroundTask {
     if (silent.length > 0) return;
     if (!(await database.mending.dropLocal(id))) return;
     const about = { database: database.name, document: id };
-    this.#options.log.error(
-      about,
-      'no node has a copy of a local document that the disk damaged: it was deleted',
-    );
+    this.#options.log.error(about, 'no node has a copy of a local document that the disk damaged: it was deleted');
   }
 
   #tell(level: 'warn' | 'error', about: About, text: string): void {

@@ -203,9 +203,7 @@ test('a sequence is never given twice, whatever was purged last', async () => {
   const read = database.currentSequence();
   const copy = store.crash();
   copy.spoil(
-    new DatabaseKeys(databaseNumberOf(database.inTurn.keys.single(keyKinds.counters))!).single(
-      keyKinds.counters,
-    ),
+    new DatabaseKeys(databaseNumberOf(database.inTurn.keys.single(keyKinds.counters))!).single(keyKinds.counters),
   );
   const reopened = await open('multi-leader', copy);
   await write(reopened, 'two', {});

@@ -62,11 +62,7 @@ export interface Copies {
   readonly silent: readonly string[];
 }
 
-export type CopySource = (
-  database: Database,
-  damaged: readonly Damaged[],
-  signal: AbortSignal,
-) => Promise<Copies>;
+export type CopySource = (database: Database, damaged: readonly Damaged[], signal: AbortSignal) => Promise<Copies>;
 
 /** The source for a database that no other node has. */
 export const noCopies: CopySource = async () => ({ revisions: new Map(), forgotten: new Map(), silent: [] });
@@ -255,8 +251,7 @@ export class Mending {
     const { digest, keys } = this.#context;
     const books = await this.#books();
     const isStale = books.counters.leaderless?.isTreeStale === true;
-    const areIdsLost =
-      books.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(kindOf(key))));
+    const areIdsLost = books.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(kindOf(key))));
     const onIds = async (ids: readonly string[]) => {
       if (ids.length > 0) await this.#database.submit((turn) => turn.leaderless?.nameAgain(ids));
     };
@@ -321,8 +316,7 @@ export class Mending {
         const revision = bodyKeyParts(key).revision as Revision;
         bodies.push(revision);
         // Other bodies may belong to revisions that were replaced.
-        if (leaves?.includes(revision) === true)
-          salvaged.push(salvagedRevision({ id, revision }, decodeBody(value)));
+        if (leaves?.includes(revision) === true) salvaged.push(salvagedRevision({ id, revision }, decodeBody(value)));
       }
     }
     const before = this.#lost.get(id);
@@ -344,12 +338,8 @@ export class Mending {
         if (node === undefined) continue;
         const { deleted, parents } = node;
         const attachmentDigests = head.attachments.map((stub) => [stub.name, stub.blob] as const);
-        const derived = deriveRevision(
-          { parents, deleted, body: head.body, attachmentDigests },
-          this.#context.digest,
-        );
-        if (derived === head.winner)
-          return [salvagedRevision({ id, revision: derived, deleted, parents }, head)];
+        const derived = deriveRevision({ parents, deleted, body: head.body, attachmentDigests }, this.#context.digest);
+        if (derived === head.winner) return [salvagedRevision({ id, revision: derived, deleted, parents }, head)];
       } catch {
         // Bytes that cannot be decoded have nothing to recover.
       }
@@ -369,8 +359,7 @@ export class Mending {
       const { id, revision } = bodyKeyParts(key) as { readonly id: string; readonly revision: Revision };
       if (!this.#isReadable(id)) continue;
       const isLeafStill = this.#lost.get(id)?.leaves?.includes(revision) === true;
-      if (isLeafStill || (await this.#needsBody(id, revision)))
-        found.set(id, [...(found.get(id) ?? []), revision]);
+      if (isLeafStill || (await this.#needsBody(id, revision))) found.set(id, [...(found.get(id) ?? []), revision]);
     }
     return found;
   }
@@ -391,9 +380,7 @@ export class Mending {
   /** Blobs of which the record or a chunk is lost. */
   #lostBlobs(lostKeys: readonly Uint8Array[]): ReadonlySet<string> {
     const chunkSets = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk).map(chunkSetOf);
-    const owners = chunkSets
-      .map((chunkSet) => this.#owners.get(chunkSet))
-      .filter((blob) => blob !== undefined);
+    const owners = chunkSets.map((chunkSet) => this.#owners.get(chunkSet)).filter((blob) => blob !== undefined);
     return new Set([...lostKeys.filter((key) => kindOf(key) === keyKinds.blob).map(blobOf), ...owners]);
   }
 
@@ -443,10 +430,7 @@ function salvagedRevision(
   const { deleted = body.length <= emptyBytes, parents = [], ...rest } = named;
   const generation = generationOf(named.revision);
   const [parent] = parents;
-  const ids = [
-    named.revision,
-    ...(parent !== undefined && generationOf(parent) === generation - 1 ? [parent] : []),
-  ];
+  const ids = [named.revision, ...(parent !== undefined && generationOf(parent) === generation - 1 ? [parent] : [])];
   return {
     ...rest,
     body,

@@ -11,24 +11,12 @@
 
 import type { Digest, Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
-import {
-  bucketCount,
-  bucketOf,
-  contributionOf,
-  idDigestOf,
-  Sums,
-} from '../../leaderless/core/hash-buckets.ts';
+import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
 import type { DatabaseKeys } from '../../store/keys.ts';
 import { graveIdDigestOf, keyKinds, kindOf, numberOf, textOf } from '../../store/keys.ts';
 import type { Entry, Store } from '../../store/store.ts';
 import { decodeGrave } from '../leaderless/graves.ts';
-import {
-  decodeChange,
-  decodeHead,
-  decodeHeadBody,
-  decodeHeadSummary,
-  decodeSoleLeaf,
-} from '../storage/records.ts';
+import { decodeChange, decodeHead, decodeHeadBody, decodeHeadSummary, decodeSoleLeaf } from '../storage/records.ts';
 import { BUCKET_SPAN, type Counters } from '../writing/turn.ts';
 
 /** The recorded numbers, as of the moment at which the scan began. */
@@ -106,9 +94,7 @@ export async function recount(context: RecountContext, books: Books): Promise<Re
   const count = new Count(context, books);
   for await (const entries of books.scan) {
     for (const entry of entries) count.add(entry);
-    await context.onIds?.(
-      entries.filter(({ key }) => kindOf(key) === keyKinds.head).map(({ key }) => textOf(key)),
-    );
+    await context.onIds?.(entries.filter(({ key }) => kindOf(key) === keyKinds.head).map(({ key }) => textOf(key)));
   }
   return count.result();
 }
@@ -218,9 +204,7 @@ class Count {
   /** The scan reads heads before changes, so all lost heads are known here. */
   #addChange({ key, value }: Entry): void {
     this.#lostIds ??= new Set(
-      this.#books.lost
-        .filter((entry) => kindOf(entry.key) === keyKinds.head)
-        .map((entry) => textOf(entry.key)),
+      this.#books.lost.filter((entry) => kindOf(entry.key) === keyKinds.head).map((entry) => textOf(entry.key)),
     );
     if (this.#lostIds.size === 0) return this.#list(numberOf(key));
     const { id, leaves } = decodeChange(value);

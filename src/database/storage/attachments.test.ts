@@ -9,11 +9,7 @@ async function* streamOf(...parts: readonly Uint8Array[]): AsyncIterable<Uint8Ar
   yield* parts;
 }
 
-async function contentOf(
-  database: Database,
-  blob: string,
-  range?: { start: number; end: number },
-): Promise<Buffer> {
+async function contentOf(database: Database, blob: string, range?: { start: number; end: number }): Promise<Buffer> {
   const parts: Uint8Array[] = [];
   for await (const part of database.readBlob(blob, range)) parts.push(part);
   return Buffer.concat(parts);
@@ -78,9 +74,7 @@ describe('Attachments', () => {
 
   it('refuse a stub of something that is not there', async () => {
     const database = await openTestDatabase();
-    const [outcome] = await database.edit([
-      { ...edit('x', {}), attachments: [{ kind: 'keep', name: 'file' }] },
-    ]);
+    const [outcome] = await database.edit([{ ...edit('x', {}), attachments: [{ kind: 'keep', name: 'file' }] }]);
     expect(outcome).toMatchObject({ kind: 'failed', error: { status: 412, error: 'missing_stub' } });
   });
 
@@ -89,9 +83,7 @@ describe('Attachments', () => {
     const database = await openTestDatabase(undefined, { ...systemClock, monotonic: () => now });
     const kept = await database.storeBlob(streamOf(Buffer.from('kept')), 1e9);
     const pinned = await database.storeBlob(streamOf(Buffer.from('pinned')), 1e9);
-    await database.edit([
-      { id: 'x', base: undefined, deleted: false, body: bodyOf({}), attachments: [attach(kept)] },
-    ]);
+    await database.edit([{ id: 'x', base: undefined, deleted: false, body: bodyOf({}), attachments: [attach(kept)] }]);
     await compacted(database);
     expect((await contentOf(database, kept.blob)).toString()).toBe('kept');
     expect((await contentOf(database, pinned.blob)).toString()).toBe('pinned');

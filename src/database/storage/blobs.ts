@@ -211,10 +211,7 @@ export class Blobs {
     }
   }
 
-  async *read(
-    blob: string,
-    range?: { readonly start: number; readonly end: number },
-  ): AsyncIterable<Uint8Array> {
+  async *read(blob: string, range?: { readonly start: number; readonly end: number }): AsyncIterable<Uint8Array> {
     const record = this.chunksOf(blob);
     const end = Math.min(range?.end ?? record.length, record.length);
     let at = range?.start ?? 0;
@@ -282,10 +279,7 @@ export class Blobs {
   }
 
   /** Deletes the records of blobs without a name. Returns the chunk sets of the others. */
-  async #sweepRecords(
-    named: ReadonlySet<string>,
-    isRipe: (content: string) => boolean,
-  ): Promise<ReadonlySet<string>> {
+  async #sweepRecords(named: ReadonlySet<string>, isRipe: (content: string) => boolean): Promise<ReadonlySet<string>> {
     const { clock, keys, store } = this.#context;
     for (const [blob, until] of this.#pins) if (until < clock.monotonic()) this.#pins.delete(blob);
     const chunkSets = new Set<string>();

@@ -1,12 +1,7 @@
 /** What a compaction forgets, when it is due, and the figures that show what it would free. */
 
 import { describe, expect, it } from 'vitest';
-import {
-  bodyValue,
-  openTestDatabase,
-  openTestDatabases,
-  write,
-} from '../../../test/support/memory-database.ts';
+import { bodyValue, openTestDatabase, openTestDatabases, write } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors/errors.ts';
 import { digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
@@ -54,10 +49,7 @@ describe('a compaction', () => {
     const [other] = await writeAgainAndAgain(database, 'b', 2);
     database.compact();
     await compacted(database);
-    expect([bodyValue(database, 'a', first), bodyValue(database, 'b', other)]).toEqual([
-      undefined,
-      undefined,
-    ]);
+    expect([bodyValue(database, 'a', first), bodyValue(database, 'b', other)]).toEqual([undefined, undefined]);
   });
 
   it('that is asked for while one fails follows it', async () => {

@@ -78,9 +78,7 @@ export function putHead(key: Uint8Array, head: Head): Operation {
   );
   bytes[0] = FORMAT;
   bytes[1] =
-    (head.deleted ? DELETED : 0) |
-    (stampBytes > 0 ? STAMPED : 0) |
-    (head.graph.leaves.length === 1 ? SOLE_LEAF : 0);
+    (head.deleted ? DELETED : 0) | (stampBytes > 0 ? STAMPED : 0) | (head.graph.leaves.length === 1 ? SOLE_LEAF : 0);
   writeU48(bytes, 2, head.sequence);
   bytes[8] = winnerLength;
   bytes.writeUInt32BE(graph.length, 9);

@@ -211,9 +211,7 @@ class Reading {
       ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(taken[0]!),
     );
     if (isMerged && isLastWriteWins) return false;
-    return taken.some((former) =>
-      leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
-    );
+    return taken.some((former) => leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former));
   }
 
   #parentOf(revision: Revision): TextRevision | undefined {

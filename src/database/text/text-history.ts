@@ -28,8 +28,7 @@ export function showTextHistory({ body, from, id, rev, to }: HistoryQuestion): S
     return shown({ id, rev, versions: versions.map(shownVersion), clashes });
   }
   const version = versions[to - 1];
-  if (version === undefined || (from ?? 0) > to)
-    return { kind: 'no_such_version', versions: versions.length };
+  if (version === undefined || (from ?? 0) > to) return { kind: 'no_such_version', versions: versions.length };
   return shown({
     ...shownVersion(version, to - 1),
     text: textAt(doc, to),

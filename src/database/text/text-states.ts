@@ -56,9 +56,7 @@ export class TextStates {
 
   /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
   async prepare(left: readonly string[]): Promise<void> {
-    const all = new Map(
-      left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, Made>>()]),
-    );
+    const all = new Map(left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, Made>>()]));
     this.#made = all;
     this.#wantedBytes = 0;
     for (const { edit, id, key } of this.#wanted.splice(0)) {

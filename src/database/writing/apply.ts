@@ -20,13 +20,7 @@ import { judgeArrival } from '../../leaderless/core/graves.ts';
 import { isLost, unlessLost } from '../../store/changed-on-disk.ts';
 import { refusalOfAttachments, refusalOfGraph } from '../admission/growth.ts';
 import { settleSiblings, settlingTogether } from '../conflicts/siblings.ts';
-import {
-  continuedSide,
-  keepOutlines,
-  marksOfArrival,
-  marksOfEdit,
-  stampOfSide,
-} from '../conflicts/turn-marks.ts';
+import { continuedSide, keepOutlines, marksOfArrival, marksOfEdit, stampOfSide } from '../conflicts/turn-marks.ts';
 import { buriedHead, unburiedHead } from '../leaderless/forgetting.ts';
 import type { QuarantinedRevision } from '../leaderless/quarantine.ts';
 import type { DocumentEdit, EditOutcome, KeptAttachment, ReplicatedRevision } from '../model.ts';
@@ -61,11 +55,7 @@ interface OrderlyEdit {
 }
 
 /** What becomes of an edit, as far as that is certain before anything is written. */
-export function resolveEdit(
-  turn: Turn,
-  edit: DocumentEdit,
-  settings: ApplySettings,
-): EditOutcome | OrderlyEdit {
+export function resolveEdit(turn: Turn, edit: DocumentEdit, settings: ApplySettings): EditOutcome | OrderlyEdit {
   turn.spend(costOf.document + edit.attachments.length * costOf.attachment + edit.body.length * costOf.byte);
   if (isLocal(edit.id)) return failed(edit.id, localIsNoDocument());
   const head = turn.head(edit.id) ?? buriedHead(turn, edit.id);
@@ -119,20 +109,12 @@ function deleterOf(turn: Turn, { user }: DocumentEdit, { leaves }: RevisionGraph
 }
 
 /** Applies edits one after the other. Each sees the revisions of those before it, and how siblings were settled. */
-export function applyEdits(
-  turn: Turn,
-  edits: Iterable<DocumentEdit>,
-  settings: ApplySettings,
-): EditOutcome[] {
+export function applyEdits(turn: Turn, edits: Iterable<DocumentEdit>, settings: ApplySettings): EditOutcome[] {
   return Array.from(edits, (edit) => applyEdit(turn, edit, settings));
 }
 
 /** Joins a revision that was made elsewhere. A known revision changes nothing, but new facts about it are recorded. */
-export function applyReplicated(
-  turn: Turn,
-  arrival: ReplicatedRevision,
-  settings: ApplySettings,
-): EditOutcome {
+export function applyReplicated(turn: Turn, arrival: ReplicatedRevision, settings: ApplySettings): EditOutcome {
   const { id, revision } = arrival;
   turn.spend(costOfArrival(arrival));
   if (isLocal(id)) return failed(id, localIsNoDocument());
@@ -162,9 +144,7 @@ export function applyReplicated(
   // need them.
   if (isBuried && hasDerivedForm(revision)) return written;
   const stamp =
-    stampOfSide(turn, head, arrival, settings.digest) ??
-    madeStamp(turn, head, arrival) ??
-    arrivalStamp(turn, arrival);
+    stampOfSide(turn, head, arrival, settings.digest) ?? madeStamp(turn, head, arrival) ?? arrivalStamp(turn, arrival);
   const record = { attachments: attachments.stubs, body: arrival.body, stamp };
   if (isBuried && judgeArrival(arrival, leavesOf(head)) === 'quarantine') {
     return failed(id, quarantine(turn, { ...arrival, ...record }));
@@ -390,26 +370,13 @@ function completeKnown(
   return undefined;
 }
 
-function takeMissingMarks(
-  turn: Turn,
-  graph: RevisionGraph,
-  { from, id, marks, revision }: ReplicatedRevision,
-): void {
+function takeMissingMarks(turn: Turn, graph: RevisionGraph, { from, id, marks, revision }: ReplicatedRevision): void {
   // No function judges a known revision, so a client cannot add to it.
-  if (
-    marks !== undefined &&
-    from === undefined &&
-    isLeaf(graph, revision) &&
-    turn.marks(id, revision) === undefined
-  )
+  if (marks !== undefined && from === undefined && isLeaf(graph, revision) && turn.marks(id, revision) === undefined)
     turn.setMarks(id, revision, marks);
 }
 
-function keepEarlierStamp(
-  turn: Turn,
-  head: Head | undefined,
-  { id, revision, stamp }: ReplicatedRevision,
-): void {
+function keepEarlierStamp(turn: Turn, head: Head | undefined, { id, revision, stamp }: ReplicatedRevision): void {
   const record = head && recordOf(turn, head, revision);
   if (stamp === undefined || head === undefined || record === undefined) return;
   const merged = mergedStamp(record.stamp, stamp);
@@ -436,8 +403,7 @@ function quarantine(turn: Turn, arrival: Omit<QuarantinedRevision, 'sinceMs'>): 
   const sinceMs = turn.leaderless.nowMs();
   const content = { attachments, body, deleted, marks, parents, path, stamp };
   const isKept = turn.leaderless.quarantine.add({ id, revision, sinceMs, ...content });
-  const dead =
-    'The document was deleted and forgotten everywhere, and this revision was not made from the deletion. ';
+  const dead = 'The document was deleted and forgotten everywhere, and this revision was not made from the deletion. ';
   return failure('forbidden', dead + (isKept ? keptInQuarantine : quarantineIsFull));
 }
 
@@ -474,8 +440,7 @@ export function ancestorsAttachments(
       const candidates = read.get(name) ?? [];
       for (; tried < candidates.length; tried++) {
         const { isOfAncestor, stub } = candidates[tried]!;
-        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor))
-          return stub;
+        if (digest === undefined || stub.digest === digest || (stub.revpos === revpos && isOfAncestor)) return stub;
       }
       const next = unread.next();
       if (next.done === true) return undefined;

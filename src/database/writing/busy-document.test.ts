@@ -28,9 +28,7 @@ async function openNode(name: string, resolver: ConflictResolver = 'merge'): Pro
 function leavesOf(database: Database): ReplicatedRevision[] {
   return database
     .readOpenRevisions('one', 'all', { path: true })
-    .flatMap((leaf) =>
-      leaf.kind === 'found' ? wholeRevision(leaf.document, database.marksOf(leaf.document)) : [],
-    );
+    .flatMap((leaf) => (leaf.kind === 'found' ? wholeRevision(leaf.document, database.marksOf(leaf.document)) : []));
 }
 
 /** The leaves that a node would fetch from another one. */
@@ -60,12 +58,7 @@ function winnerAt(database: Database) {
 }
 
 async function change(database: Database, members: object): Promise<void> {
-  await write(
-    database,
-    'one',
-    { ...(bodyValue(database, 'one') as object), ...members },
-    winnerAt(database).revision,
-  );
+  await write(database, 'one', { ...(bodyValue(database, 'one') as object), ...members }, winnerAt(database).revision);
 }
 
 function endOf({ id, path, revision }: ReplicatedRevision): ReplicatedRevision {
@@ -138,8 +131,7 @@ describe('a busy document', () => {
   it('gives a device a history without gaps, and a short one also during a conflict', async () => {
     const database = await openNode('n1');
     await database.insert(busyHistory(200).revisions);
-    const generations = (history: string) =>
-      readHistory(history).nodes.map(({ revision }) => generationOf(revision));
+    const generations = (history: string) => readHistory(history).nodes.map(({ revision }) => generationOf(revision));
     const whole = generations(database.readSynced('one').history);
     const oldest = whole.at(-1)!;
     expect(whole.filter((generation) => generation === oldest)).toHaveLength(3);

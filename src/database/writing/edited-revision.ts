@@ -61,8 +61,7 @@ export function editedRevision(
   if (generation > generationMax) return { kind: 'failed', error: lastGeneration() };
   const before = head !== undefined && base !== undefined ? recordOf(turn, head, base) : undefined;
   const others = edit.sides?.filter((side) => side !== base) ?? [];
-  const find =
-    edit.attachments.length === 0 ? () => undefined : stubFinder(turn, head, { before, generation, others });
+  const find = edit.attachments.length === 0 ? () => undefined : stubFinder(turn, head, { before, generation, others });
   const attachments = settleAttachments(turn, edit.attachments, generation, find);
   if (attachments.kind === 'missing') return { kind: 'failed', error: missingStub(attachments.stub) };
   const { stubs } = attachments;
@@ -77,9 +76,7 @@ export function editedRevision(
   const body =
     deleted || !isTextEdit(text)
       ? edit.body
-      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ??
-        withStateInTurn(turn, text) ??
-        unjudgedError);
+      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ?? withStateInTurn(turn, text) ?? unjudgedError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
   const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
@@ -145,11 +142,7 @@ export function repeatedEdit(
 }
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
-export function endOfOvertaken(
-  revision: Revision,
-  { attachments, body }: BodyRecord,
-  digest: Digest,
-): Revision {
+export function endOfOvertaken(revision: Revision, { attachments, body }: BodyRecord, digest: Digest): Revision {
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
   return deriveRevision({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
 }

@@ -6,13 +6,7 @@
 import { stem } from '../../document/graph/graph-trimming.ts';
 import { horizonOf, recentGenerations, withoutOldBranches } from '../../document/graph/old-branches.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import {
-  countAbove,
-  isLeaf,
-  nodeOf,
-  type RevisionGraph,
-  winnerOf,
-} from '../../document/graph/revision-graph.ts';
+import { countAbove, isLeaf, nodeOf, type RevisionGraph, winnerOf } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';
 import { exhume } from '../leaderless/forgetting.ts';
 import type { BodyRecord, Head } from '../storage/records.ts';
@@ -48,8 +42,7 @@ export function settle(
   if (head.sequence === 0) exhume(turn, head);
   if (graph !== grown) forgetBodies(turn, head, grown, graph);
   placeWinner(turn, head, graph, arrival);
-  const forgets =
-    (settings.forgetsBranches ?? turn.forgetsBranches) && winnerOf(graph)?.revision === arrival.revision;
+  const forgets = (settings.forgetsBranches ?? turn.forgetsBranches) && winnerOf(graph)?.revision === arrival.revision;
   if (forgets && roundOf(arrival.revision) > roundOf(head.winner))
     forgetOldBranches(turn, turn.head(id)!, settings.revisionsLimit);
 }
@@ -94,12 +87,7 @@ export function forgetBodies(turn: Turn, head: Head, before: RevisionGraph, now:
 }
 
 /** Moves bodies so that the winner's is in the head, and every other stored one in its own record. */
-export function placeWinner(
-  turn: Turn,
-  head: Head,
-  graph: RevisionGraph,
-  arrival: Arrival | undefined,
-): void {
+export function placeWinner(turn: Turn, head: Head, graph: RevisionGraph, arrival: Arrival | undefined): void {
   const { id } = head;
   const winner = winnerOf(graph);
   assert(winner !== undefined, 'a document that is left has a leaf');
@@ -112,11 +100,7 @@ export function placeWinner(
     turn.setBody(id, revision, undefined);
     record = kept;
   }
-  if (
-    arrival !== undefined &&
-    revision !== arrival.revision &&
-    nodeOf(graph, arrival.revision) !== undefined
-  ) {
+  if (arrival !== undefined && revision !== arrival.revision && nodeOf(graph, arrival.revision) !== undefined) {
     turn.setBody(id, arrival.revision, arrival.record);
   }
   if (revision !== head.winner && nodeOf(graph, head.winner)?.stored === true) {

@@ -26,11 +26,7 @@ export type TransactionOutcome =
   | { readonly kind: 'unjudged' };
 
 /** The caller throws the turn away, because it may hold a part of the edits. */
-export function tryTransaction(
-  turn: Turn,
-  { edits, reads }: Transaction,
-  settings: ApplySettings,
-): TransactionOutcome {
+export function tryTransaction(turn: Turn, { edits, reads }: Transaction, settings: ApplySettings): TransactionOutcome {
   const traces = edits.map((edit) => traceOf(turn, edit, settings));
   const current = (id: string) => turn.liveWinner(id);
   const decision = decideTransaction({ reads, current, traces });
@@ -68,8 +64,7 @@ function traceOf(turn: Turn, edit: DocumentEdit, settings: ApplySettings): Write
 
 /** Whether stemming or compaction has removed the facts by which the revision of the edit would be recognised. */
 function isForgotten({ deleted, graph }: Head, { attachments, base }: DocumentEdit): boolean {
-  const beginsAfter = (generation: number) =>
-    graph.nodes.every(({ revision }) => generationOf(revision) > generation);
+  const beginsAfter = (generation: number) => graph.nodes.every(({ revision }) => generationOf(revision) > generation);
   // A deleted document may be created again, however long its history is.
   if (base === undefined) return !deleted && beginsAfter(1);
   const node = nodeOf(graph, base);

@@ -109,10 +109,7 @@ describe('The graph of a document', () => {
     const failed = await database.insert([branch('x', 'more', 1, user), branch('y', 'a', 1_000, user)]);
     expect(failed).toMatchObject([{ id: 'x', error: { code: 'forbidden', limit: 'documentRevisionsMax' } }]);
     expect(await database.insert([branch('x', 'ofAdmin', 5, admin), branch('x', 'copy', 5)])).toEqual([]);
-    expect([database.countRevisions('x'), database.countRevisions('y')]).toEqual([
-      fitting * 1_000 + 10,
-      1_000,
-    ]);
+    expect([database.countRevisions('x'), database.countRevisions('y')]).toEqual([fitting * 1_000 + 10, 1_000]);
   });
 
   it('takes edits of users that do not enlarge it, deletions, and more once `_revs_limit` is lower', async () => {
@@ -151,9 +148,7 @@ describe('The attachments of a document', () => {
       blob,
     });
     const attachments = times(limits.documentAttachmentsMax + 1, stored);
-    const outcomes = await database.edit(
-      [user, admin].map((author) => ({ ...edit('x', {}), attachments, author })),
-    );
+    const outcomes = await database.edit([user, admin].map((author) => ({ ...edit('x', {}), attachments, author })));
     expect(limitsOf(outcomes)).toEqual(['documentAttachmentsMax', 'written']);
     const stubs = attachments.map(({ name }): AttachmentEdit => ({ kind: 'keep', name }));
     const child = { ...arrival('x', 2, ['b', revisionOf(outcomes[1]).slice(2)]), author: user };

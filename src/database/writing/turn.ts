@@ -470,9 +470,7 @@ export class Turn {
       else operations.push(putBody(key, record));
     }
     for (const { key, text } of this.#marks?.values() ?? []) {
-      operations.push(
-        text === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: Buffer.from(text) },
-      );
+      operations.push(text === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: Buffer.from(text) });
     }
     for (const [id, head] of this.#heads) this.#finishHead(id, head, tally, operations);
     for (const id of this.#rewritten) this.#finishRewritten(id, operations);

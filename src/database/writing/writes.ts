@@ -5,14 +5,7 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import type { Room } from '../admission/size-limit.ts';
-import type {
-  Author,
-  BlobReference,
-  DocumentEdit,
-  EditOutcome,
-  PurgeOutcome,
-  ReplicatedRevision,
-} from '../model.ts';
+import type { Author, BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
 import type { Transaction, TransactionOutcome } from './transaction.ts';

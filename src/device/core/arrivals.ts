@@ -8,15 +8,7 @@ import { withoutRevisions } from '../../document/graph/graph-trimming.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { isLeaf, nodeOf, type RevisionGraph, union } from '../../document/graph/revision-graph.ts';
 import { readHistory, type SyncedDocument, sidesOf } from '../../document/synced-document.ts';
-import {
-  type Entry,
-  forgotten,
-  type HeldVersion,
-  isUnsent,
-  versionIn,
-  type Writing,
-  withGraph,
-} from './entry.ts';
+import { type Entry, forgotten, type HeldVersion, isUnsent, versionIn, type Writing, withGraph } from './entry.ts';
 import { merged } from './merges.ts';
 
 export function receive(entry: Entry, arrival: SyncedDocument, writing: Writing): Entry {
@@ -25,9 +17,7 @@ export function receive(entry: Entry, arrival: SyncedDocument, writing: Writing)
   if (entry.sequence === undefined && entry.history === '' && !cut) return arrival;
   const theirs = readHistory(history);
   const joined = union(readHistory(entry.history), theirs);
-  const unknownThere = sidesOf(joined).filter(
-    (side) => !nodeOf(theirs, side) && !entry.unsent?.includes(side),
-  );
+  const unknownThere = sidesOf(joined).filter((side) => !nodeOf(theirs, side) && !entry.unsent?.includes(side));
   const outOfReach = unknownThere.filter((side) => generationOf(side) <= (cut ?? stemmedThrough(theirs)));
   const hasGap = () => theirs.nodes.some(({ parents }) => parents.some((parent) => !nodeOf(joined, parent)));
   if (cut && (outOfReach.length > 0 || hasGap())) return { ...entry, isStale: true };
@@ -68,8 +58,7 @@ function joinedVersions(entry: Entry, { versions }: SyncedDocument, theirs: Revi
 /** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */
 export function adopt(entry: Entry, other: Entry): Entry {
   const ours = readHistory(entry.history);
-  const isNew = (revision: Revision) =>
-    !nodeOf(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
+  const isNew = (revision: Revision) => !nodeOf(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
   const theirs = readHistory(other.history);
   const next = {
     ...entry,

@@ -20,12 +20,7 @@
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { graphOf, nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import {
-  readHistory,
-  type SyncedDocument,
-  type Traces,
-  writeHistory,
-} from '../../document/synced-document.ts';
+import { readHistory, type SyncedDocument, type Traces, writeHistory } from '../../document/synced-document.ts';
 import { stemmedThrough } from './arrivals.ts';
 import { type Entry, historyOfLeaf, versionIn, withGraph, withLost } from './entry.ts';
 
@@ -38,8 +33,7 @@ export function compared(entry: Entry, { history, known, purged, sides }: Synced
   const lacks = (revision: Revision) => !nodeOf(theirs, revision) && generationOf(revision) > stemmed;
   const own: Revision[] = [];
   const refused = [...(entry.refused ?? [])];
-  const isBehindLost = (rev: Revision) =>
-    entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
+  const isBehindLost = (rev: Revision) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
   for (const leaf of purged === 'yes' ? [] : ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;

@@ -1,12 +1,7 @@
 /** Makes revisions on a device, with the same ids that a node would give them. */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import {
-  type Digest,
-  deriveRevision,
-  normalizedParents,
-  type Revision,
-} from '../../document/graph/revision.ts';
+import { type Digest, deriveRevision, normalizedParents, type Revision } from '../../document/graph/revision.ts';
 import { graphOf, isLeaf, nodeOf, type RevisionGraph, union } from '../../document/graph/revision-graph.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';

@@ -136,10 +136,7 @@ export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
     (least, revision) => Math.min(least, generationOf(revision) - 2),
     horizonOf(readable, branchesLimit),
   );
-  const graph = stem(
-    horizon > 0 ? withoutOldBranches(readable, horizon) : readable,
-    revisionsLimit + own.size,
-  );
+  const graph = stem(horizon > 0 ? withoutOldBranches(readable, horizon) : readable, revisionsLimit + own.size);
   const sides = sidesOf(graph);
   const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
   const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));

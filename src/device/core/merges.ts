@@ -31,8 +31,7 @@ export function merged(entry: Entry, writing: Writing): Entry {
   for (const some of rule === 'merge' ? [sides] : rule.choicesOfSides(sides)) {
     const settlement = merger.mergeLeaves({ rule, history, leaves: some.map(leafOf) });
     let next = settlement.kind === 'ended' ? settlement.revisions.reduce(end, entry) : entry;
-    if (settlement.kind === 'merged')
-      next = [settlement.revision, ...(settlement.further ?? [])].reduce(add, entry);
+    if (settlement.kind === 'merged') next = [settlement.revision, ...(settlement.further ?? [])].reduce(add, entry);
     if (next !== entry) return merged(next, writing);
   }
   return entry;

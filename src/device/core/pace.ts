@@ -59,8 +59,7 @@ export function pauseMsAfter(failures: number): number {
 export function stepPace(before: Pace, event: PaceEvent): PaceStep {
   const pace = recorded(before, event);
   // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
-  const mayPass =
-    event.kind === 'ended' && event.trouble && (event.hasToken || event.trouble.state !== 'signed-out');
+  const mayPass = event.kind === 'ended' && event.trouble && (event.hasToken || event.trouble.state !== 'signed-out');
   const wakeAfterMs = mayPass ? pauseMsAfter(pace.failures - 1) : undefined;
   const start = nextWork(pace);
   if (start === undefined) return { pace, wakeAfterMs };

@@ -96,19 +96,15 @@ export class Pages {
   plan({ entries = [], facts: news, isFresh }: Change, newEpoch: string): Rewrite {
     const { last } = this;
     let { sequence } = this.facts;
-    const written = new Map<string, Entry>(
-      entries.map((entry) => [entry.id, { ...entry, sequence: ++sequence }]),
-    );
+    const written = new Map<string, Entry>(entries.map((entry) => [entry.id, { ...entry, sequence: ++sequence }]));
     const removed = new Set(isFresh ? this.#pages.keys() : this.#outdatedBy(written.keys()));
     if (last && last.text.length < smallPageLength) removed.add(last.number);
     for (const number of isFresh ? [] : removed)
-      for (const id of this.#pages.get(number)?.ids ?? [])
-        if (!written.has(id)) written.set(id, this.entry(id));
+      for (const id of this.#pages.get(number)?.ids ?? []) if (!written.has(id)) written.set(id, this.entry(id));
     const facts = { ...(!isFresh && this.facts), ...news, sequence };
     const epoch = last && !isFresh ? last.epoch : newEpoch;
     const added = inPages(written.values()).map(
-      (some, at) =>
-        [{ number: (last?.number ?? 0) + 1 + at, epoch, facts, text: JSON.stringify(some) }, some] as const,
+      (some, at) => [{ number: (last?.number ?? 0) + 1 + at, epoch, facts, text: JSON.stringify(some) }, some] as const,
     );
     return { added, removed: [...removed] };
   }

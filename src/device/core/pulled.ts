@@ -43,8 +43,7 @@ export function changeFor(pages: Pages, pulled: Pulled, writing: Writing): Chang
     if (lag && at < asked && !document.history) continue;
     const entry = (at < asked && !lag ? answered : followed)(before, document, comparison, writing);
     const isNews = refillsFrom !== undefined || JSON.stringify(entry) !== JSON.stringify(before);
-    if (isNews && (entry.history || entry.isStale || before.history || before.isStale))
-      changed.set(entry.id, entry);
+    if (isNews && (entry.history || entry.isStale || before.history || before.isStale)) changed.set(entry.id, entry);
   }
   const takenFrom = pulled.isResumed ? facts.takenFrom : undefined;
   if (end === 'all' && (refillsFrom || takenFrom !== undefined))
@@ -57,13 +56,9 @@ export function changeFor(pages: Pages, pulled: Pulled, writing: Writing): Chang
       else if (isLeftOver) changed.set(id, isUnsent(entry) ? { ...entry, isStale: true } : forgotten(entry));
     }
   const isSame =
-    position === facts.position &&
-    rule === facts.rule &&
-    isTimed === facts.isTimed &&
-    facts.takenFrom === undefined;
+    position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
   if (changed.size === 0 && isSame) return undefined;
-  const progress =
-    end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
+  const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
   return {
     entries: [...changed.values()],
     facts: { instance, isTimed, position, rule, comparison, ...progress },
@@ -76,21 +71,14 @@ export function factsAfterPush({ facts }: Pages): Partial<Facts> {
 }
 
 /** A document of the feed. When it differs from the entry, only an answer by id tells why. */
-function followed(
-  entry: Entry,
-  arrival: SyncedDocument,
-  comparison: Facts['comparison'],
-  writing: Writing,
-): Entry {
+function followed(entry: Entry, arrival: SyncedDocument, comparison: Facts['comparison'], writing: Writing): Entry {
   if (entry.history && entry.comparison !== comparison) {
     const theirs = readHistory(arrival.history);
-    if (readHistory(entry.history).leaves.some(({ revision }) => !nodeOf(theirs, revision)))
-      return doubted(entry);
+    if (readHistory(entry.history).leaves.some(({ revision }) => !nodeOf(theirs, revision))) return doubted(entry);
   }
   const next = receive(entry, arrival, writing);
   const sidesOf = (each: Entry) => String(sidesIn(each).map(({ rev }) => rev));
-  if (next.isStale || (!isUnsent(next) && sidesOf(next) !== sidesOf(arrival)))
-    return { ...next, isStale: true };
+  if (next.isStale || (!isUnsent(next) && sidesOf(next) !== sidesOf(arrival))) return { ...next, isStale: true };
   return next.comparison === comparison ? next : { ...next, comparison };
 }
 

@@ -17,11 +17,8 @@ it.each([
   const first = save(empty, { id: 'a', rev: undefined, seen: '{}', wanted: '{"text":"tea ham"}' }, writing);
   const seen = sidesIn(first.entry)[0]!.body;
   const write = (entry: Entry, text: string) =>
-    save(
-      entry,
-      { id: 'a', rev: first.rev, seen, wanted: JSON.stringify({ ...JSON.parse(seen), text }) },
-      writing,
-    ).entry;
+    save(entry, { id: 'a', rev: first.rev, seen, wanted: JSON.stringify({ ...JSON.parse(seen), text }) }, writing)
+      .entry;
   const sides = sidesIn(write(write(first.entry, arrived), typed));
   expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
 });

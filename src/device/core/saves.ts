@@ -91,11 +91,7 @@ function unrounded(body: string, stored: string): string {
 }
 
 /** The side's body with the person's changes. Undefined when they clash. */
-function mergedInto(
-  side: Version,
-  saving: Save,
-  { digest, merger, rule = 'merge' }: Writing,
-): string | undefined {
+function mergedInto(side: Version, saving: Save, { digest, merger, rule = 'merge' }: Writing): string | undefined {
   if (side.body === saving.seen) return saving.wanted;
   const [seen, wanted, present] = [saving.seen, saving.wanted, side.body].map(readStoredJson) as [
     JsonObject,
@@ -105,12 +101,10 @@ function mergedInto(
   // Only the changed members take part. So a text that was typed without a state of Yjs is merged as a plain one.
   const names = Object.keys({ ...seen, ...wanted }).filter(
     (name) =>
-      bodyOf({ value: seen[name] }) !== bodyOf({ value: wanted[name] }) ||
-      (name === 'text' && seen.yjs !== wanted.yjs),
+      bodyOf({ value: seen[name] }) !== bodyOf({ value: wanted[name] }) || (name === 'text' && seen.yjs !== wanted.yjs),
   );
   const changedOf = (body: JsonObject) => Object.fromEntries(names.map((name) => [name, body[name]]));
-  if (bodyOf(changedOf(seen)) === bodyOf(changedOf(present)))
-    return bodyOf({ ...present, ...changedOf(wanted) });
+  if (bodyOf(changedOf(seen)) === bodyOf(changedOf(present))) return bodyOf({ ...present, ...changedOf(wanted) });
   // The three bodies as a document of their own, with two sides.
   const graph = readHistory('2-b<1-a 2-a 1-a');
   const versions = [wanted, present, seen].map((body, at) => ({

@@ -8,11 +8,7 @@ import type { ForeignRevision } from '../ports/shapes.ts';
 import type { Replica } from '../storage/replica.ts';
 import { incomingOf, storeContents } from './writes.ts';
 
-export async function adoptAll(
-  replica: Replica,
-  revisions: readonly ForeignRevision[],
-  isOwn: boolean,
-): Promise<void> {
+export async function adoptAll(replica: Replica, revisions: readonly ForeignRevision[], isOwn: boolean): Promise<void> {
   const others: Entry[] = [];
   for (const revision of revisions) {
     const incoming = incomingOf(revision);
@@ -35,8 +31,7 @@ export async function adoptAll(
   }
   await replica.change((pages, writing) => {
     const changed = new Map<string, Entry>();
-    for (const other of others)
-      changed.set(other.id, adopt(changed.get(other.id) ?? pages.entry(other.id), other));
+    for (const other of others) changed.set(other.id, adopt(changed.get(other.id) ?? pages.entry(other.id), other));
     return { entries: [...changed.values()].map((entry) => merged(entry, writing)) };
   });
 }

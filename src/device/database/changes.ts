@@ -32,8 +32,7 @@ export async function* followChanges<Body>(
       const [winner] = sidesIn(entry);
       const document = winner && database.documentOf(id, winner);
       const rev = winner?.rev ?? readHistory(entry.history).leaves[0]?.revision;
-      const doc =
-        document ?? ({ _id: id, _rev: rev, _deleted: true } as unknown as NonNullable<typeof document>);
+      const doc = document ?? ({ _id: id, _rev: rev, _deleted: true } as unknown as NonNullable<typeof document>);
       since = entry.sequence + ending;
       if (matches(doc)) {
         left -= 1;

@@ -15,9 +15,7 @@ export async function* followConflicts<Body>(
 ): AsyncIterable<readonly Conflict<Body>[]> {
   let shown: Map<Entry, Conflict<Body>> | undefined;
   for await (const [{ open }] of watch(database, call)) {
-    const entries = [...open.values()]
-      .filter(({ sides }) => sides > 1)
-      .sort((a, b) => b.sequence! - a.sequence!);
+    const entries = [...open.values()].filter(({ sides }) => sides > 1).sort((a, b) => b.sequence! - a.sequence!);
     if (shown?.size === entries.length && entries.every((entry) => shown?.has(entry))) continue;
     shown = new Map(entries.map((entry) => [entry, shown?.get(entry) ?? conflictOf(database, entry)]));
     yield [...shown.values()];
@@ -41,13 +39,11 @@ function conflictOf<Body>(database: OpenDatabase<Body>, entry: Entry): Conflict<
       return { rev, document: database.documentOf(id, side), ...origin };
     }),
     ancestor: base && database.documentOf(id, base),
-    differences: [...differences(base ? compared(base) : {}, sides.map(compared))].map(
-      ({ before, path, values }) => ({
-        field: writeFieldPath(path),
-        ancestor: shown(before),
-        sides: values.map(shown),
-      }),
-    ),
+    differences: [...differences(base ? compared(base) : {}, sides.map(compared))].map(({ before, path, values }) => ({
+      field: writeFieldPath(path),
+      ancestor: shown(before),
+      sides: values.map(shown),
+    })),
   };
 }
 

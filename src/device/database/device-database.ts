@@ -70,9 +70,7 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
   function later<Name extends keyof SharingCalls>(name: Name): SharingCalls[Name] {
     return (async (...given: never[]) => {
       database.checkNotLeft();
-      const call: (...given: never[]) => unknown = (await database.sharing()).callsOf(database as never)[
-        name
-      ];
+      const call: (...given: never[]) => unknown = (await database.sharing()).callsOf(database as never)[name];
       return call(...given);
     }) as never;
   }
@@ -140,9 +138,7 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
 
     async dismiss(refused) {
       const { id, rev } = checkedRefused(refused);
-      await database.writer()((replica) =>
-        replica.changeEntry(id, (entry) => ({ entry: dismissed(entry, rev) })),
-      );
+      await database.writer()((replica) => replica.changeEntry(id, (entry) => ({ entry: dismissed(entry, rev) })));
     },
 
     async retry(refused) {

@@ -132,8 +132,7 @@ export function documentCalls<Body extends object>(database: OpenDatabase<Body>)
 
     async settle({ id, sides }, choice, options) {
       const store = database.writer();
-      const document =
-        'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
+      const document = 'merged' in choice ? choice.merged : sides.find(({ rev }) => rev === choice.keep)?.document;
       if (!document) throw refusal('`keep` must be one of the sides.');
       const incoming = incomingOf({ ...document, _id: id, _rev: sides[0]?.rev });
       // The stored text of a side has its long numbers unrounded.

@@ -113,8 +113,7 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
       this.error = error as Error;
       // One save stands for all that wait, or they would fill the notes.
       const [first, last] = [this.#saves[0], this.#saves.at(-1)];
-      if (first && last)
-        this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
+      if (first && last) this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
       throw error;
     } finally {
       noteSaves(this.#replica, this.#name, this.#saves);

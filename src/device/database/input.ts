@@ -14,10 +14,7 @@ const unknownMember = /^_(?!(id|rev|deleted|attachments|conflicts|revisions)$)/;
 
 export function checkId(id: string): void {
   if (typeof id === 'string' && (id[0] === '_' || /\p{Cs}/u.test(id) || bytesOf(id).length > idBytesMax))
-    throw refusal(
-      `On a device, an id is Unicode of at most ${idBytesMax} bytes, and not "_…".`,
-      'illegal_docid',
-    );
+    throw refusal(`On a device, an id is Unicode of at most ${idBytesMax} bytes, and not "_…".`, 'illegal_docid');
   documentPath(id);
 }
 
@@ -32,12 +29,7 @@ export function checkedBody(document: unknown): string {
   if (unknown) throw refusal(`Bad special document member: ${unknown}`, 'doc_validation');
   const body = asRefusal(() => bodyOf(JSON.parse(JSON.stringify(document))));
   if (3 * body.length > documentBytesMax && bytesOf(body).length > documentBytesMax)
-    throw new RequestError(
-      413,
-      'document_too_large',
-      `The limit is ${documentBytesMax} bytes.`,
-      'did_not_happen',
-    );
+    throw new RequestError(413, 'document_too_large', `The limit is ${documentBytesMax} bytes.`, 'did_not_happen');
   return body;
 }
 

@@ -236,8 +236,7 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
     const reason = this.#standing.reason ?? delayed[0]?.reason;
     const { isFilled = false, position, refillsFrom } = replica.pages.facts;
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
-    const isBusy =
-      state === 'synced' ? differs || !isFilled : state === 'connecting' && position && !isFilled;
+    const isBusy = state === 'synced' ? differs || !isFilled : state === 'connecting' && position && !isFilled;
     const refused = open.flatMap(({ id, refused = [] }) =>
       refused.map((version) => {
         const { error, reason, rev } = version;

@@ -46,11 +46,7 @@ export async function* listDocuments<Body>(
   }
 }
 
-export function findDocuments<Body>(
-  database: OpenDatabase<Body>,
-  query: Query<Body>,
-  call: Call,
-): Found<Body> {
+export function findDocuments<Body>(database: OpenDatabase<Body>, query: Query<Body>, call: Call): Found<Body> {
   async function first(limit: number | undefined): Promise<readonly Row<Body>[]> {
     for await (const rows of matchingRows(database, query, call)) return rows.slice(0, limit);
     throw call.signal?.reason ?? new Error('The device is closed.');
@@ -123,11 +119,7 @@ async function* matchingRows<Body>(
 }
 
 /** Finds the place of each new row by halving, because comparing texts is slow. */
-function withRows<Item>(
-  sorted: readonly Item[],
-  added: Item[],
-  compare: (a: Item, b: Item) => number,
-): Item[] {
+function withRows<Item>(sorted: readonly Item[], added: Item[], compare: (a: Item, b: Item) => number): Item[] {
   const all: Item[] = [];
   let copied = 0;
   for (const item of added.sort(compare)) {

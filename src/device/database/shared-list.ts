@@ -68,9 +68,7 @@ export class FollowedList extends Listeners {
       this.#turn = turn;
       this.wish();
     };
-    tabs
-      .takeTurns({ space: listingSpace(this.user), signal, isAble: () => true, show() {}, work })
-      .catch(onFault);
+    tabs.takeTurns({ space: listingSpace(this.user), signal, isAble: () => true, show() {}, work }).catch(onFault);
     void this.#follow();
   }
 
@@ -92,9 +90,7 @@ export class FollowedList extends Listeners {
       .map((name) => {
         const right = rights[name]!;
         const { template } = partsOf(name)!;
-        return right === 'new'
-          ? { name, template, right: 'manage', isPending: true }
-          : { name, template, right };
+        return right === 'new' ? { name, template, right: 'manage', isPending: true } : { name, template, right };
       });
   }
 
@@ -217,10 +213,7 @@ export class FollowedList extends Listeners {
     return true;
   }
 
-  async #changesBy(
-    { current, databases, rewound, templates }: SharedList,
-    { doubted: earlier, rights }: Listing,
-  ) {
+  async #changesBy({ current, databases, rewound, templates }: SharedList, { doubted: earlier, rights }: Listing) {
     const changes: Record<string, Listing['rights'][string]> = {};
     // A node that lags behind may only add to what the device knows.
     for (const { name, right } of databases)

@@ -71,9 +71,7 @@ export class Sharing extends Listeners {
           wake = resolve;
         });
         const list = this.#list;
-        const databases = (await list.databases())?.filter(
-          (each) => (template ?? each.template) === each.template,
-        );
+        const databases = (await list.databases())?.filter((each) => (template ?? each.template) === each.template);
         const text = JSON.stringify(databases);
         if (databases && list === this.#list && text !== shown) {
           shown = text;
@@ -134,8 +132,7 @@ export class Sharing extends Listeners {
       people: async (call = {}) => people((await ready(call)).ask, name, call),
       setRight: changeRight,
       leave: async (call) => changeRight(signedIn(this.#list.user), 'none', call),
-      move: (id, target, call = {}) =>
-        move({ id, from: database, target, opened: this.#shared.opened }, call),
+      move: (id, target, call = {}) => move({ id, from: database, target, opened: this.#shared.opened }, call),
     };
   }
 

@@ -35,8 +35,7 @@ export function incomingOf(document: New<object>): Incoming {
   const attachments = Object.entries<GivenAttachment<Blob | string>>({ ...(_attachments as object) }).map(
     ([name, { data, ...given }]) => {
       attachmentPath(id, name);
-      const content =
-        typeof data === 'string' ? Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0)) : data;
+      const content = typeof data === 'string' ? Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0)) : data;
       return [name, { ...given, data: content && new Blob([content]) }] as const;
     },
   );
@@ -66,17 +65,11 @@ export async function writeAll(
       const attachments: AttachmentStub[] = [];
       for (const [name, { digest }] of document.attachments) {
         const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);
-        const stub =
-          (sides && named.find((each) => each.digest === digest || digest?.endsWith(each.blob))) ?? named[0];
+        const stub = (sides && named.find((each) => each.digest === digest || digest?.endsWith(each.blob))) ?? named[0];
         if (!stub)
           return {
             id,
-            failure: new RequestError(
-              412,
-              'missing_stub',
-              `There is no attachment "${name}".`,
-              'did_not_happen',
-            ),
+            failure: new RequestError(412, 'missing_stub', `There is no attachment "${name}".`, 'did_not_happen'),
           };
         attachments.push(stub);
       }
@@ -94,10 +87,7 @@ function seenSides(entry: Entry, seen: readonly string[]): readonly Revision[] |
   return String(sides.toSorted()) === String(seen.toSorted()) ? sides : undefined;
 }
 
-export async function storeContents(
-  { files }: Replica,
-  { attachments }: Incoming,
-): Promise<AttachmentStub[]> {
+export async function storeContents({ files }: Replica, { attachments }: Incoming): Promise<AttachmentStub[]> {
   const stubs: AttachmentStub[] = [];
   for (const [name, { content_type, data }] of attachments)
     if (data) stubs.push(await files.add(name, data, content_type));

@@ -194,9 +194,7 @@ export interface ForeignRevision {
   readonly _rev: string;
   readonly _revisions?: { readonly start: number; readonly ids: readonly string[] };
   readonly _deleted?: boolean;
-  readonly _attachments?: Readonly<
-    Record<string, { readonly content_type: string; readonly data: Blob | string }>
-  >;
+  readonly _attachments?: Readonly<Record<string, { readonly content_type: string; readonly data: Blob | string }>>;
 }
 
 /**

@@ -61,10 +61,7 @@ export interface SharedCalls<Body extends object> extends Pick<Database<Body>, k
     options?: Transfer & LocalWrite & { readonly type?: string },
   ): Promise<Written>;
   /** @deprecated A device refuses it: use `tercet/client`. */
-  transact<Result>(
-    work: (tx: Transaction<Body>) => Promise<Result> | Result,
-    options?: LocalWrite,
-  ): Promise<Result>;
+  transact<Result>(work: (tx: Transaction<Body>) => Promise<Result> | Result, options?: LocalWrite): Promise<Result>;
   /** @deprecated A device refuses it: use `tercet/client`. */
   setAccess(rights: Access, options?: Call): Promise<void>;
 }

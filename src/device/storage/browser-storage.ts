@@ -38,9 +38,7 @@ export function browserStorage(name: string): DeviceStorage {
     async files(space, hash) {
       const range = ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]);
       const found = await run<StoredFile | FileAsBytes>({ store: 'files', access: 'read', range });
-      return found.map((file) =>
-        'type' in file ? { ...file, content: new Blob([file.content], file) } : file,
-      );
+      return found.map((file) => ('type' in file ? { ...file, content: new Blob([file.content], file) } : file));
     },
     async setFile(space, hash, file) {
       const key = [space, hash];
@@ -66,8 +64,7 @@ export function browserStorage(name: string): DeviceStorage {
           throw (error as Error).name === 'QuotaExceededError' ? new StorageFullError() : error;
         }
       },
-      keys: () =>
-        Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
+      keys: () => Object.keys(localStorage).flatMap((key) => (key.startsWith(prefix) ? key.slice(prefix.length) : [])),
     },
   };
 }

@@ -85,7 +85,5 @@ export function hashesIn({ refused = [], versions }: Entry): string[] {
 export async function hashOf(content: Blob): Promise<string> {
   const bytes = new Uint8Array(await content.arrayBuffer());
   // Pages without TLS lack `subtle`.
-  return crypto.subtle
-    ? hexOf(new Uint8Array(await crypto.subtle.digest('SHA-256', bytes)))
-    : sha256Hex(bytes);
+  return crypto.subtle ? hexOf(new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))) : sha256Hex(bytes);
 }

@@ -13,8 +13,7 @@ export function memoryStorage(): DeviceStorage {
     async pages({ from, limit, space }, decide) {
       const all = pages.get(space) ?? [];
       const write = decide(all.filter(({ number }) => number >= from).slice(0, limit));
-      if (write)
-        pages.set(space, [...all.filter(({ number }) => !write.removed.includes(number)), ...write.added]);
+      if (write) pages.set(space, [...all.filter(({ number }) => !write.removed.includes(number)), ...write.added]);
     },
     files: async (space, hash) => (files.get(space) ?? []).filter((file) => !hash || file.hash === hash),
     async setFile(space, hash, file) {

@@ -17,14 +17,8 @@ export async function keepOwner(storage: DeviceStorage, text = ''): Promise<void
 }
 
 /** Calls back if a name is stored, before any tab can store another one. */
-export function readOwner(
-  storage: DeviceStorage,
-  onOwner: (user: string | undefined) => void,
-): Promise<void> {
-  return storage.pages(
-    { ...ownerPage, access: 'read' },
-    ([page]) => void (page && onOwner(page.text || undefined)),
-  );
+export function readOwner(storage: DeviceStorage, onOwner: (user: string | undefined) => void): Promise<void> {
+  return storage.pages({ ...ownerPage, access: 'read' }, ([page]) => void (page && onOwner(page.text || undefined)));
 }
 
 /** Removes everything that the nodes have, too. */
@@ -36,13 +30,7 @@ export async function clear(replica: Replica, isKept = isIrreplaceable): Promise
 }
 
 /** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */
-export async function handOver({
-  from,
-  to,
-}: {
-  readonly from: Replica;
-  readonly to: Replica;
-}): Promise<void> {
+export async function handOver({ from, to }: { readonly from: Replica; readonly to: Replica }): Promise<void> {
   await from.catchUp();
   const entries = from.open().filter(isIrreplaceable);
   for (const hash of new Set(entries.flatMap(hashesIn))) {

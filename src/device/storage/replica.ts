@@ -12,12 +12,7 @@ import type { Merger } from '../core/merger.ts';
 import { type Change, type Facts, type Page, Pages, type Rewrite } from '../core/pages.ts';
 import { type Save, save } from '../core/saves.ts';
 import { Listeners } from '../ports/listeners.ts';
-import {
-  type DeviceStorage,
-  type PageRange,
-  StorageFullError,
-  type StorageLostError,
-} from '../ports/storage.ts';
+import { type DeviceStorage, type PageRange, StorageFullError, type StorageLostError } from '../ports/storage.ts';
 import { Files } from './files.ts';
 
 export interface ReplicaOptions {
@@ -173,15 +168,12 @@ export class Replica extends Listeners<readonly string[]> {
     const { space } = this;
     let isCurrent = false;
     let rewrite: Rewrite | undefined;
-    await this.options.storage.pages(
-      { space, from: this.pages.last?.number ?? 0, limit, access },
-      (found) => {
-        isCurrent = this.#read(found);
-        const change = isCurrent ? decide(this.pages, this.writing()) : undefined;
-        rewrite = change && this.pages.plan(change, randomHex(8));
-        return rewrite && { added: rewrite.added.map(([page]) => page), removed: rewrite.removed };
-      },
-    );
+    await this.options.storage.pages({ space, from: this.pages.last?.number ?? 0, limit, access }, (found) => {
+      isCurrent = this.#read(found);
+      const change = isCurrent ? decide(this.pages, this.writing()) : undefined;
+      rewrite = change && this.pages.plan(change, randomHex(8));
+      return rewrite && { added: rewrite.added.map(([page]) => page), removed: rewrite.removed };
+    });
     if (rewrite === undefined) return isCurrent;
     for (const [page, entries] of rewrite.added) {
       if (page.epoch !== this.pages.last?.epoch) this.#forget();
@@ -200,8 +192,7 @@ export class Replica extends Listeners<readonly string[]> {
       this.#forget();
       return false;
     }
-    for (const page of found)
-      if (page.number > (last?.number ?? 0)) this.#changed.push(...this.pages.take(page));
+    for (const page of found) if (page.number > (last?.number ?? 0)) this.#changed.push(...this.pages.take(page));
     return found.length < limit;
   }
 

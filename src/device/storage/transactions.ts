@@ -104,8 +104,7 @@ function transact<Value>(
   let ticksLeft = waitingTicksMax;
   let hasWritten = false;
   return new Promise<Value[] | undefined>((resolve, reject) => {
-    const lose = (why: string) =>
-      reject(new StorageLostError(why, hasWritten ? 'unknown' : 'did_not_happen'));
+    const lose = (why: string) => reject(new StorageLostError(why, hasWritten ? 'unknown' : 'did_not_happen'));
     const fail = (error: Error | null) => {
       if (!running.has(transaction!)) resolve(undefined);
       // The browser also says this when it loses its storage between a commit and the answer.

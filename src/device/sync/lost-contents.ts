@@ -23,8 +23,7 @@ export async function withoutLostContents(
   const lost = new Set<string>();
   for (const stub of revisions.flatMap(({ attachments = [] }) => attachments))
     if (!(await unlessMissing(contentOf(link, id, stub)))) lost.add(stub.blob);
-  const offeredIn = ({ refused = [] }: Entry) =>
-    refused.filter(({ isLost, rev }) => !isLost && unsent.includes(rev));
+  const offeredIn = ({ refused = [] }: Entry) => refused.filter(({ isLost, rev }) => !isLost && unsent.includes(rev));
   const bases = offeredIn(refuse(replica.pages.entry(id), offer, refusal)).flatMap(({ base }) => base ?? []);
   const body = { [id]: bases };
   // A node that lacks the edit's base lags behind, and another node may have the content. Then the person decides.

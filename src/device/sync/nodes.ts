@@ -1,15 +1,7 @@
 /** The requests of a device. It stays with one node, and goes to the next one when that fails or falls silent. */
 
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
-import {
-  failOver,
-  leave,
-  type Reader,
-  type Route,
-  textOf,
-  type WholeReader,
-  whole,
-} from '../../client/failover.ts';
+import { failOver, leave, type Reader, type Route, textOf, type WholeReader, whole } from '../../client/failover.ts';
 import { News } from '../../client/news.ts';
 import { withToken } from '../../client/tokens.ts';
 import { onAbort } from '../../client/waiting.ts';
@@ -93,12 +85,7 @@ export class Nodes {
   }
 
   /** Calls back when the database may have changed at the present node. The signal or the returned function stops that. */
-  listen(
-    database: string,
-    signal: AbortSignal,
-    listener: () => void,
-    position?: () => string | undefined,
-  ): () => void {
+  listen(database: string, signal: AbortSignal, listener: () => void, position?: () => string | undefined): () => void {
     const { url } = this;
     // A position spares a pull only at the node that the database has pulled from.
     this.#positions.set(database, () => (url === this.url ? position?.() : undefined));
@@ -132,8 +119,7 @@ export class Nodes {
   /** The present node first. */
   async urls(): Promise<readonly string[]> {
     const given = this.#addresses;
-    if (this.#urls.length === 0)
-      this.#urls = [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
+    if (this.#urls.length === 0) this.#urls = [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
     return this.#urls;
   }
 
@@ -195,8 +181,7 @@ export class Nodes {
     const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
     // The provider may have gone on to another person.
     const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = asking;
-    const query =
-      user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
+    const query = user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
     let noToken: unknown;
     if (authorization !== undefined)
       Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
@@ -209,8 +194,7 @@ export class Nodes {
         const response = await this.#fetch(url + path + query, init ?? { ...own, signal });
         // A site's server or a hotspot answers with a page.
         const isPage = response.headers.get('content-type')?.startsWith('text/html');
-        if (given && isPage && (response.ok || response.status === 405))
-          throw new TypeError('this is no node');
+        if (given && isPage && (response.ok || response.status === 405)) throw new TypeError('this is no node');
         return response;
       },
       patienceMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),

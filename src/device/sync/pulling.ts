@@ -73,9 +73,7 @@ async function store(
     [opening, mark, asked, length] = [{ instance, isTimed, rule, anew: false }, undefined, asked - marked, 0];
     await replica.change((pages) => {
       fits = pages.facts.position === position && !signal.aborted;
-      return fits
-        ? changeFor(pages, { ...pulled, isShared: Boolean(createIfNew) }, replica.writing(rule))
-        : undefined;
+      return fits ? changeFor(pages, { ...pulled, isShared: Boolean(createIfNew) }, replica.writing(rule)) : undefined;
     }, 'relaxed');
     ({ position } = pulled);
     pulling.reached = 'progress';

@@ -9,11 +9,7 @@ import type { Link } from './link.ts';
 /** A multiple of three, so that the pieces join to one base64 text. */
 const pieceBytes = 3 * 16_384;
 
-export async function requestBody(
-  link: Link,
-  offers: readonly Offer[],
-  withAllContents: boolean,
-): Promise<Blob> {
+export async function requestBody(link: Link, offers: readonly Offer[], withAllContents: boolean): Promise<Blob> {
   const { replica } = link;
   const merges = offers
     .flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1))
@@ -37,11 +33,7 @@ export async function requestBody(
     marks: ofEach(({ marks }) => marks),
     merges: Object.fromEntries(merges),
   };
-  return new Blob([
-    `{"new_edits":false,"device":${JSON.stringify(device)},"docs":[`,
-    ...documents.slice(1),
-    ']}',
-  ]);
+  return new Blob([`{"new_edits":false,"device":${JSON.stringify(device)},"docs":[`, ...documents.slice(1), ']}']);
 }
 
 /** A large attachment would not fit into one string. */
@@ -55,15 +47,10 @@ async function documentParts(
   const named: (Blob | string)[] = [];
   for (const stub of attachments) {
     // An attachment has no `revpos` until a node has shown it.
-    const content =
-      (withAllContents || stub.revpos === 0) && (await unlessMissing(contentOf(link, id, stub)));
+    const content = (withAllContents || stub.revpos === 0) && (await unlessMissing(contentOf(link, id, stub)));
     named.push(',', `${JSON.stringify(stub.name)}:`);
     if (content)
-      named.push(
-        `{"content_type":${JSON.stringify(stub.contentType)},"data":"`,
-        await base64Of(content),
-        '"}',
-      );
+      named.push(`{"content_type":${JSON.stringify(stub.contentType)},"data":"`, await base64Of(content), '"}');
     else named.push(JSON.stringify({ stub: true, digest: stub.digest }));
   }
   const head = JSON.stringify({ _id: id, _revisions: path, _deleted: deleted }).slice(0, -1);

@@ -137,8 +137,7 @@ export class Pusher {
       if (!row) steps.set(offer, (entry) => taken(entry, offer));
       else if (!lasting.test(row.error)) outbox.failed([offer], row, false);
       else if (code) steps.set(offer, await code.withoutLostContents(this.#link, url, offer, row));
-      else if (!nameless || row.error !== 'unauthorized')
-        steps.set(offer, (entry) => refuse(entry, offer, row));
+      else if (!nameless || row.error !== 'unauthorized') steps.set(offer, (entry) => refuse(entry, offer, row));
     }
     receipts.add(
       offers.filter(({ id }) => !failed.has(id)),
@@ -171,9 +170,7 @@ async function send(
         'did_not_happen',
       );
     const body = await requestBody(link, offers, withAllContents);
-    failed.push(
-      ...(await link.nodes.json<Failed[]>(`${link.path}/_bulk_docs`, { body, url, signal: link.signal })),
-    );
+    failed.push(...(await link.nodes.json<Failed[]>(`${link.path}/_bulk_docs`, { body, url, signal: link.signal })));
   } catch (error) {
     if (!hasStatus(error, 400) && !hasStatus(error, 413)) throw error;
     if (offers.length === 1)

@@ -9,8 +9,7 @@ const linesOfDevices = new WeakMap<News, Map<string, SharedLine>>();
 export function sharedLine(news: News, name: string): SharedLine {
   const lines = linesOfDevices.get(news) ?? new Map<string, SharedLine>();
   const line =
-    lines.get(name) ??
-    new SharedLine(name, { listen: (database, tell) => news.listen(database, undefined, tell) });
+    lines.get(name) ?? new SharedLine(name, { listen: (database, tell) => news.listen(database, undefined, tell) });
   linesOfDevices.set(news, lines.set(name, line));
   return line;
 }

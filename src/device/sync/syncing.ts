@@ -124,8 +124,7 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
     if (!signal.aborted) onFault(error);
     const reached = work === 'pull' ? pulling.reached : undefined;
     // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
-    const awaitsSignIn =
-      nodes.hasToken && nodes.user === undefined && (hasStatus(error, 401) || hasStatus(error, 404));
+    const awaitsSignIn = nodes.hasToken && nodes.user === undefined && (hasStatus(error, 401) || hasStatus(error, 404));
     const trouble = awaitsSignIn ? nobodySignedIn : troubleFrom(error, reached !== undefined);
     if (trouble.state === 'offline') outbox.delays.clear();
     // Another node may have to begin again.
@@ -170,7 +169,5 @@ function troubleFrom(cause: unknown, hasAnswered: boolean): Trouble {
   const reason = String((cause as Error)?.message ?? cause);
   if (cause instanceof StorageFullError) return { state: 'full', reason };
   if (!(cause instanceof NoAnswerError)) return { state: 'syncing', reason };
-  return hasAnswered
-    ? { state: 'syncing', reason: "The node's answer broke off." }
-    : { state: 'offline', reason };
+  return hasAnswered ? { state: 'syncing', reason: "The node's answer broke off." } : { state: 'offline', reason };
 }

@@ -81,11 +81,7 @@ it('keeps a sentence that was deleted right after it was typed, and says who res
   ben.restore(1);
   expect(ben.draft.value?.text).toBe('The key is under the third stone.');
   const versions = ben.versions();
-  expect(versions).toMatchObject([
-    { by: ['Ann'] },
-    { by: ['Ann'] },
-    { by: ['Ben'], restoresMs: versions[0]!.timeMs },
-  ]);
+  expect(versions).toMatchObject([{ by: ['Ann'] }, { by: ['Ann'] }, { by: ['Ben'], restoresMs: versions[0]!.timeMs }]);
 });
 
 it('ignores signatures that name no characters of the text', () => {
@@ -172,8 +168,7 @@ it('leaves a side without a state to a person if it may follow a merge', () => {
       { _rev: '2-a', text: 'tea\nham' },
       { _rev, text: 'hot tea' },
     ].map((document) => ({ document }));
-    return mergeTexts({ ancestor: { _rev: '1-a', text: 'tea' }, sides } as unknown as Conflict<unknown>)
-      ?.text;
+    return mergeTexts({ ancestor: { _rev: '1-a', text: 'tea' }, sides } as unknown as Conflict<unknown>)?.text;
   };
   expect([merge('2-b'), merge('4-b')]).toEqual(['hot tea\nham', undefined]);
 });

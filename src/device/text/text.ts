@@ -14,13 +14,7 @@ import { digest128 } from '../../client/sha256.ts';
 import type { Conflict } from '../../client/shapes.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { followed, shortenLineEnds } from '../../document/text/followed-text.ts';
-import {
-  type Change,
-  changesBetween,
-  textAt,
-  type Version,
-  versionsOf,
-} from '../../document/text/live-history.ts';
+import { type Change, changesBetween, textAt, type Version, versionsOf } from '../../document/text/live-history.ts';
 import {
   applyChanges,
   changesOf,
@@ -85,8 +79,7 @@ export class SharedText {
     let isEdited = false;
     let isNewVersion = false;
     this.shared.observe((_, transaction) => {
-      if (transaction.local && signing.edited(transaction, this.#stored.state) === 'begins')
-        isNewVersion = true;
+      if (transaction.local && signing.edited(transaction, this.#stored.state) === 'begins') isNewVersion = true;
     });
     this.doc.on('afterTransaction', ({ changed, local }) => {
       isEdited ||= local && changed.size > 0;

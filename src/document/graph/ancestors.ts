@@ -4,14 +4,10 @@ import { generationOf, type Revision } from './revision.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
 /** The latest revision from which all of these come. */
-export function commonAncestor(
-  graph: RevisionGraph,
-  revisions: readonly Revision[],
-): Revision | 'none' | 'stemmed' {
+export function commonAncestor(graph: RevisionGraph, revisions: readonly Revision[]): Revision | 'none' | 'stemmed' {
   // One pass from the newest revision to the oldest. Each side has a bit, which a revision hands on to its parents.
   const reached = new Map<Revision, bigint>();
-  const reach = (revision: Revision, sides: bigint) =>
-    reached.set(revision, (reached.get(revision) ?? 0n) | sides);
+  const reach = (revision: Revision, sides: bigint) => reached.set(revision, (reached.get(revision) ?? 0n) | sides);
   let all = 0n;
   for (const revision of revisions) {
     reach(revision, all + 1n);

@@ -60,8 +60,7 @@ describe('a graph as bytes', () => {
 
   it('takes 19 bytes for a first revision and 17 for each ancestor in a chain', () => {
     expect(encodeGraph(graphOfAll(chain(1))).length).toBe(19);
-    const difference =
-      encodeGraph(graphOfAll(chain(101))).length - encodeGraph(graphOfAll(chain(100))).length;
+    const difference = encodeGraph(graphOfAll(chain(101))).length - encodeGraph(graphOfAll(chain(100))).length;
     expect(difference).toBe(17);
   });
 });

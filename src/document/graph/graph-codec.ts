@@ -83,12 +83,7 @@ interface WriteState {
   parentIndex: number;
 }
 
-function writeNode(
-  writer: ByteWriter,
-  nodes: readonly RevisionNode[],
-  index: number,
-  state: WriteState,
-): void {
+function writeNode(writer: ByteWriter, nodes: readonly RevisionNode[], index: number, state: WriteState): void {
   const node = nodes[index]!;
   const { revision, parents } = node;
   const generation = Number.parseInt(revision, 10);
@@ -148,8 +143,7 @@ export function decodeGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
     if (flags > flag.all) throw new DamagedGraphError('unknown flag');
     if (i === 0) generation = reader.number();
     else generation -= flags & flag.nextGeneration ? 1 : reader.number();
-    if (generation < 1 || generation > generationMax)
-      throw new DamagedGraphError('a generation out of range');
+    if (generation < 1 || generation > generationMax) throw new DamagedGraphError('a generation out of range');
     texts.begin(generation);
     if (flags & flag.text) texts.text(reader.take(reader.number()));
     else reader.hexInto(texts);

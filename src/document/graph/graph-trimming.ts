@@ -27,10 +27,8 @@ export function stem(graph: RevisionGraph, limit: number): RevisionGraph {
     const distance = distances[index]!;
     for (const parent of node.parents) {
       // Branches that run side by side have their parents side by side too.
-      if (nodes[found]?.revision !== parent)
-        found = indexOfRevision(nodes, parent, Math.max(found, index) + 1);
-      if (found >= 0 && (distances[found] === 0 || distance + 1 < distances[found]!))
-        distances[found] = distance + 1;
+      if (nodes[found]?.revision !== parent) found = indexOfRevision(nodes, parent, Math.max(found, index) + 1);
+      if (found >= 0 && (distances[found] === 0 || distance + 1 < distances[found]!)) distances[found] = distance + 1;
     }
     return distance < limit;
   });

@@ -30,9 +30,7 @@ export function horizonOf({ leaves, nodes }: RevisionGraph, count: number): numb
 
 export function withoutOldBranches(graph: RevisionGraph, horizon: number): RevisionGraph {
   const isRecent = ({ revision }: RevisionNode) => generationOf(revision) > horizon;
-  const leaves = graph.leaves.filter(
-    (leaf) => isRecent(leaf) || !leaf.deleted || !hasDerivedForm(leaf.revision),
-  );
+  const leaves = graph.leaves.filter((leaf) => isRecent(leaf) || !leaf.deleted || !hasDerivedForm(leaf.revision));
   const isLeaf = new Set(leaves.map((leaf) => leaf.revision));
   const onPaths = new Set([...isLeaf].filter((leaf) => !hasDerivedForm(leaf)));
   const nodes: RevisionNode[] = [];

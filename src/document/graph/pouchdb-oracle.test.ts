@@ -48,11 +48,8 @@ function arrivalOf(history: readonly RevisionNode[], node: RevisionNode): Arriva
 }
 
 /** Some revisions of a tree, in some order, each with all its ancestors. */
-const arrivals: fc.Arbitrary<readonly Arrival[]> = histories({ revisionsMax: 20, parentsMax: 1 }).chain(
-  (history) =>
-    fc
-      .shuffledSubarray([...history], { minLength: 1 })
-      .map((nodes) => nodes.map((node) => arrivalOf(history, node))),
+const arrivals: fc.Arbitrary<readonly Arrival[]> = histories({ revisionsMax: 20, parentsMax: 1 }).chain((history) =>
+  fc.shuffledSubarray([...history], { minLength: 1 }).map((nodes) => nodes.map((node) => arrivalOf(history, node))),
 );
 
 function inPouch(tree: Branch[], { path, deleted }: Arrival, depth = depthUnlimited): Branch[] {

@@ -107,9 +107,9 @@ describe('what replicas know together', () => {
     const subject = lists.map((parents) => graphOfAll([node('3-x', parents)]));
     const forwards = subject.reduce(union);
     expect(subject.toReversed().reduce(union)).toEqual(forwards);
-    expect(
-      union(subject[3]!, union(subject[1]!, union(subject[4]!, union(subject[0]!, subject[2]!)))),
-    ).toEqual(forwards);
+    expect(union(subject[3]!, union(subject[1]!, union(subject[4]!, union(subject[0]!, subject[2]!))))).toEqual(
+      forwards,
+    );
     expect(forwards.nodes[0]?.parents).toEqual(['2-a', '1-e', '1-d', '1-c', '1-b', '1-a']);
   });
 });

@@ -111,10 +111,7 @@ export function addRevision(graph: RevisionGraph, added: RevisionNode): AddResul
  * Adds revisions that the graph lacks, each the child of the next. The result is that of a {@link union}, which would compare
  * all nodes of a large graph.
  */
-export function addBranch(
-  graph: RevisionGraph,
-  [newest, ...ancestors]: readonly RevisionNode[],
-): RevisionGraph {
+export function addBranch(graph: RevisionGraph, [newest, ...ancestors]: readonly RevisionNode[]): RevisionGraph {
   assert(newest !== undefined, 'a branch has a revision');
   const grown = addRevision(graph, newest).graph;
   const pieces: (readonly RevisionNode[])[] = [];
@@ -268,10 +265,7 @@ function mergedParents(a: readonly Revision[], b: readonly Revision[]): readonly
 function normalizedNode(node: RevisionNode): RevisionNode {
   const parents = normalizedParents(node.parents);
   for (const parent of parents) {
-    assert(
-      Number.parseInt(parent, 10) < Number.parseInt(node.revision, 10),
-      "a parent's generation is lower",
-    );
+    assert(Number.parseInt(parent, 10) < Number.parseInt(node.revision, 10), "a parent's generation is lower");
   }
   return parents === node.parents ? node : { ...node, parents };
 }

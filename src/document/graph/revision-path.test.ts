@@ -13,18 +13,8 @@ function node(revision: string, parents: readonly string[] = [], deleted = false
 }
 
 const stored = { deleted: false, stored: true };
-const diamond = graphOfAll([
-  node('1-a'),
-  node('2-b', ['1-a']),
-  node('2-c', ['1-a']),
-  node('3-d', ['2-b', '2-c']),
-]);
-const fork = graphOfAll([
-  node('1-a'),
-  node('2-b', ['1-a']),
-  node('3-c', ['2-b']),
-  node('2-d', ['1-a'], true),
-]);
+const diamond = graphOfAll([node('1-a'), node('2-b', ['1-a']), node('2-c', ['1-a']), node('3-d', ['2-b', '2-c'])]);
+const fork = graphOfAll([node('1-a'), node('2-b', ['1-a']), node('3-c', ['2-b']), node('2-d', ['1-a'], true)]);
 
 function path(start: number, ...ids: string[]): RevisionPath {
   return { start, ids };
@@ -135,9 +125,7 @@ describe('joining a path', () => {
     expect(outcomeOf(path(9, 'z'))).toBe('new_branch');
     expect(outcomeOf(path(3, 'c', 'b', 'a'))).toBe('known');
     expect(outcomeOf(path(2, 'b'))).toBe('known');
-    expect(addPath(graphOfAll([node('2-b', ['1-a'])]), path(1, 'a'), stored, digest128).outcome).toBe(
-      'internal',
-    );
+    expect(addPath(graphOfAll([node('2-b', ['1-a'])]), path(1, 'a'), stored, digest128).outcome).toBe('internal');
   });
 
   it('completes ancestors that were stemmed', () => {
@@ -148,18 +136,16 @@ describe('joining a path', () => {
   });
 
   it('is the union with the chain that the path is, in whatever state the graph is', () => {
-    const cases = fc
-      .tuple(graphs, histories({ revisionsMax: 14, parentsMax: 1 }))
-      .chain(([graph, history]) => {
-        const digests = [...graph.nodes, ...history].map((each) => digestOf(each.revision));
-        const ids = fc.array(fc.constantFrom(...digests), { minLength: 1, maxLength: 6 });
-        return fc.record({
-          graph: fc.constant(graph),
-          ids,
-          root: fc.integer({ min: 1, max: 4 }),
-          deleted: fc.boolean(),
-        });
+    const cases = fc.tuple(graphs, histories({ revisionsMax: 14, parentsMax: 1 })).chain(([graph, history]) => {
+      const digests = [...graph.nodes, ...history].map((each) => digestOf(each.revision));
+      const ids = fc.array(fc.constantFrom(...digests), { minLength: 1, maxLength: 6 });
+      return fc.record({
+        graph: fc.constant(graph),
+        ids,
+        root: fc.integer({ min: 1, max: 4 }),
+        deleted: fc.boolean(),
       });
+    });
     fc.assert(
       fc.property(cases, ({ graph, ids, root, deleted }) => {
         const start = root + ids.length - 1;
@@ -180,8 +166,7 @@ describe('joining a path', () => {
 
 describe('the latest leaves of a revision', () => {
   it('are those that came from it', () => {
-    const latest = (revision: string) =>
-      latestLeavesOf(fork, revision as Revision).map((leaf) => leaf.revision);
+    const latest = (revision: string) => latestLeavesOf(fork, revision as Revision).map((leaf) => leaf.revision);
     expect(latest('1-a')).toEqual(['3-c', '2-d']);
     expect(latest('2-b')).toEqual(['3-c']);
     expect(latest('3-c')).toEqual(['3-c']);

@@ -9,14 +9,7 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
-import {
-  compareRevisions,
-  type Digest,
-  digestOf,
-  generationOf,
-  type Revision,
-  revisionOf,
-} from './revision.ts';
+import { compareRevisions, type Digest, digestOf, generationOf, type Revision, revisionOf } from './revision.ts';
 import {
   type AddOutcome,
   type AddResult,
@@ -39,11 +32,7 @@ import { hasDerivedForm, isDerivedTombstone, mergedParentOf } from './tree-proje
  * conflict with it.
  * @param until the path ends at the first of these revisions
  */
-export function pathOf(
-  graph: RevisionGraph,
-  revision: Revision,
-  until?: ReadonlySet<Revision>,
-): RevisionPath {
+export function pathOf(graph: RevisionGraph, revision: Revision, until?: ReadonlySet<Revision>): RevisionPath {
   let index = indexOfRevision(graph.nodes, revision);
   assert(index >= 0, 'a path starts at a revision of the graph');
   const { parents } = graph.nodes[index]!;
@@ -144,8 +133,7 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
   }
   for (let i = count + 1; i < path.ids.length; i++) {
     const parent = graph.nodes[index]?.parents[0];
-    if (parent === undefined || !names(parent, path.start - i, path.ids[i]!))
-      return { count, restIsKnown: false };
+    if (parent === undefined || !names(parent, path.start - i, path.ids[i]!)) return { count, restIsKnown: false };
     index = indexOfRevision(graph.nodes, parent, index + 1);
     if (index < 0) return { count, restIsKnown: false };
   }
@@ -154,19 +142,14 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
 
 function names(revision: Revision, generation: number, digest: string): boolean {
   const dash = revision.length - digest.length - 1;
-  return (
-    revision.endsWith(digest) &&
-    revision.indexOf('-') === dash &&
-    Number.parseInt(revision, 10) === generation
-  );
+  return revision.endsWith(digest) && revision.indexOf('-') === dash && Number.parseInt(revision, 10) === generation;
 }
 
 function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly RevisionNode[]): AddOutcome {
   if (after === before) return 'known';
   const { revision } = path[0]!;
   const place = indexOfRevision(after.nodes, revision);
-  if (indexOfRevision(before.nodes, revision) >= 0 || isNamedAsParent(after.nodes, place, revision))
-    return 'internal';
+  if (indexOfRevision(before.nodes, revision) >= 0 || isNamedAsParent(after.nodes, place, revision)) return 'internal';
   if (before.nodes.length === 0) return 'new_leaf';
   return path.some((node) => isLeaf(before, node.revision)) ? 'new_leaf' : 'new_branch';
 }
@@ -202,11 +185,7 @@ function isKnownEnd(graph: RevisionGraph, revision: Revision, digest: Digest): b
 }
 
 /** The revisions that are not in the graph (`_revs_diff`). A derived tombstone counts as known when the graph shows it. */
-export function missing(
-  graph: RevisionGraph,
-  revisions: readonly Revision[],
-  digest: Digest,
-): MissingRevisions {
+export function missing(graph: RevisionGraph, revisions: readonly Revision[], digest: Digest): MissingRevisions {
   const lacking = [...new Set(revisions)].filter(
     (revision) => indexOfRevision(graph.nodes, revision) < 0 && !isKnownEnd(graph, revision, digest),
   );

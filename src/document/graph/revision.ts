@@ -115,9 +115,7 @@ const scratch = new Uint8Array(65_536);
 function contentBytes(content: RevisionContent, parents: readonly Revision[]): Parameters<Digest> {
   const attachments = content.attachmentDigests;
   const names =
-    attachments.length === 0
-      ? ''
-      : JSON.stringify(attachments.toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));
+    attachments.length === 0 ? '' : JSON.stringify(attachments.toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));
   const key = content.idempotencyKey === undefined ? '' : `k${content.idempotencyKey}\n`;
   const head = `${key}${content.deleted ? 'd' : 'l'}${parents.join(',')}\n${names}\n`;
   // A UTF-16 code unit takes at most three bytes.

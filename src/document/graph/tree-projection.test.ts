@@ -63,9 +63,7 @@ describe('a derived tombstone that comes back', () => {
   });
 
   it('is not mistaken for that of another parent', () => {
-    expect(isDerivedTombstone(settled, derivedTombstone('2-b' as Revision, digest128), digest128)).toBe(
-      false,
-    );
+    expect(isDerivedTombstone(settled, derivedTombstone('2-b' as Revision, digest128), digest128)).toBe(false);
     expect(isDerivedTombstone(settled, '3-0000000000000000' as Revision, digest128)).toBe(false);
   });
 });

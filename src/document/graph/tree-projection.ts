@@ -68,11 +68,7 @@ export function isDerivedTombstone(graph: RevisionGraph, revision: Revision, dig
 }
 
 /** The parent whose branch this derived tombstone ends; undefined when the graph derives no such tombstone. */
-export function mergedParentOf(
-  graph: RevisionGraph,
-  revision: Revision,
-  digest: Digest,
-): Revision | undefined {
+export function mergedParentOf(graph: RevisionGraph, revision: Revision, digest: Digest): Revision | undefined {
   if (!hasDerivedForm(revision)) return undefined;
   // A merge has at least the tombstone's generation, and mostly not much more.
   for (let index = countAbove(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {

@@ -3,10 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { canonicalJson, canonicalMembers, canonicalParts } from './canonical-json.ts';
 
 const depthMax = 32;
-const names = fc.oneof(
-  fc.string(),
-  fc.constantFrom('10', '9', '1', '__proto__', 'a', 'b', 'toJSON', 'é', '\ud800'),
-);
+const names = fc.oneof(fc.string(), fc.constantFrom('10', '9', '1', '__proto__', 'a', 'b', 'toJSON', 'é', '\ud800'));
 const values = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },
@@ -90,8 +87,7 @@ describe('canonical JSON', () => {
   });
 
   it('is a bad request when nested too deeply, however deep', () => {
-    const nested = (depth: number): unknown =>
-      JSON.parse(`${'[{"a":'.repeat(depth / 2)}1${'}]'.repeat(depth / 2)}`);
+    const nested = (depth: number): unknown => JSON.parse(`${'[{"a":'.repeat(depth / 2)}1${'}]'.repeat(depth / 2)}`);
     expect(canonicalJson(nested(10), 10)).toContain('1');
     expect(() => canonicalJson(nested(12), 11)).toThrow('nested too deeply');
     expect(() => canonicalJson(nested(100_000), 256)).toThrow('nested too deeply');
@@ -101,20 +97,13 @@ describe('canonical JSON', () => {
 });
 
 describe('canonical JSON in parts', () => {
-  const long = fc.constantFrom(
-    ['y'.repeat(300_000)],
-    { b: 'é'.repeat(270_000), a: [1] },
-    'z'.repeat(300_000),
-  );
+  const long = fc.constantFrom(['y'.repeat(300_000)], { b: 'é'.repeat(270_000), a: [1] }, 'z'.repeat(300_000));
 
   it('is the same text', () => {
-    const members = fc.uniqueArray(
-      fc.tuple(names, fc.oneof(values, long, fc.array(fc.oneof(values, long)))),
-      {
-        maxLength: 5,
-        selector: ([name]: readonly [string, unknown]) => name,
-      },
-    );
+    const members = fc.uniqueArray(fc.tuple(names, fc.oneof(values, long, fc.array(fc.oneof(values, long)))), {
+      maxLength: 5,
+      selector: ([name]: readonly [string, unknown]) => name,
+    });
     fc.assert(
       fc.property(members, (all) => {
         const object = asJson(all) as Record<string, unknown>;

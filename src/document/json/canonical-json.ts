@@ -171,11 +171,7 @@ function isInOrder(value: unknown, depthLeft: number): boolean {
   return inOrder;
 }
 
-function areInOrder(
-  object: Readonly<Record<string, unknown>>,
-  names: readonly string[],
-  depthLeft: number,
-): boolean {
+function areInOrder(object: Readonly<Record<string, unknown>>, names: readonly string[], depthLeft: number): boolean {
   let inOrder = true;
   let before: string | undefined;
   for (const name of names) {
@@ -201,9 +197,7 @@ function written(value: unknown): string {
   if (value instanceof ExactNumber) return value.text;
   if (Array.isArray(value)) return `[${value.map(written).join(',')}]`;
   const object = value as Record<string, unknown>;
-  const members = sorted(Object.keys(object)).map(
-    (name) => `${JSON.stringify(name)}:${written(object[name])}`,
-  );
+  const members = sorted(Object.keys(object)).map((name) => `${JSON.stringify(name)}:${written(object[name])}`);
   return `{${members.join(',')}}`;
 }
 

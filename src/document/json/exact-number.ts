@@ -56,9 +56,7 @@ function isSameDecimal(a: string, b: string): boolean {
   const other = decimalOf(b);
   // Zero is the same with any sign or exponent.
   if (one.digits === '' || other.digits === '') return one.digits === other.digits;
-  return (
-    one.digits === other.digits && one.exponent === other.exponent && one.isNegative === other.isNegative
-  );
+  return one.digits === other.digits && one.exponent === other.exponent && one.isNegative === other.isNegative;
 }
 
 interface Decimal {

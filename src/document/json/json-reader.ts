@@ -55,10 +55,7 @@ const wordFaults: readonly (readonly [RegExp, (word: string) => string])[] = [
   [/^[+-]?(?:nan|inf(?:inity)?)$/i, (found) => `${found} is no number in JSON; null may stand for it`],
   [/^undefined$/, () => 'undefined is no value in JSON; null may stand for it'],
   [/^-?0[0-9]+$/, (found) => `the number ${shownNumber(found)} begins with a zero too many`],
-  [
-    /^-?0(?:x[0-9a-f]+|o[0-7]+|b[01]+)$/i,
-    (found) => `the number ${shownNumber(found)} must be written in decimal`,
-  ],
+  [/^-?0(?:x[0-9a-f]+|o[0-7]+|b[01]+)$/i, (found) => `the number ${shownNumber(found)} must be written in decimal`],
   [/^\+[0-9.]+$/, () => 'a number has no plus sign in JSON'],
   [/^-?(?:\.[0-9]+|[0-9]+\.)$/, () => 'a decimal point needs a digit on both sides'],
   // The message does not repeat the word: it may be a password, and the message may end up in a log.
@@ -126,8 +123,7 @@ export class JsonReader {
     } while (this.#take(','));
     if (!this.#take('}')) throw this.#unexpected('where a comma or } should follow', start);
     // V8 turns an object that grows member by member into a hash table. Its copy needs a fraction of that memory.
-    const whole =
-      names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
+    const whole = names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
     if (isReordered) keepOrder(whole, [...new Set(names)]);
     return whole;
   }

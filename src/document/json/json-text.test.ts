@@ -97,15 +97,7 @@ describe('a text', () => {
   });
 
   it('is taken or refused by the careful reader as by JSON.parse', () => {
-    const piece = fc.constantFrom(
-      ...'{}[]:,"\\ue1230-+.a \n',
-      '"a"',
-      '"a":',
-      'true',
-      'null',
-      '1e5',
-      '"\\u00e9"',
-    );
+    const piece = fc.constantFrom(...'{}[]:,"\\ue1230-+.a \n', '"a"', '"a":', 'true', 'null', '1e5', '"\\u00e9"');
     const broken = fc.tuple(json, fc.nat(), fc.nat({ max: 2 }), piece).map(([value, at, cut, put]) => {
       const text = JSON.stringify(value);
       const place = at % (text.length + 1);
@@ -179,17 +171,9 @@ describe('a text', () => {
 
   it('in an unknown encoding is refused with the byte', () => {
     const latin1 = Buffer.from('{"a":"\ufffd",\n"b":"é"}'.replace('\ufffd', 'x'), 'latin1');
-    expect(() => read(latin1)).toThrow(
-      'line 2, column 6: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é")',
-    );
-    const written = Buffer.concat([
-      Buffer.from('"\ufffd\ufffdä\ufffd'),
-      Buffer.from([0x80]),
-      Buffer.from('"'),
-    ]);
-    expect(() => read(written)).toThrow(
-      'line 1, column 6: the byte 0x80 is not UTF-8 (in Windows-1252 it is "€")',
-    );
+    expect(() => read(latin1)).toThrow('line 2, column 6: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é")');
+    const written = Buffer.concat([Buffer.from('"\ufffd\ufffdä\ufffd'), Buffer.from([0x80]), Buffer.from('"')]);
+    expect(() => read(written)).toThrow('line 1, column 6: the byte 0x80 is not UTF-8 (in Windows-1252 it is "€")');
     expect(() => read(latin1, { charset: 'klingon' })).toThrow('"klingon" is no encoding that is known here');
     expect(() => read(Buffer.from('{"a":1}', 'utf16le'))).toThrow('a zero byte');
   });

@@ -39,13 +39,9 @@ export interface JsonRules {
  * The value of a JSON text. Numbers that JavaScript would change become {@link ExactNumber}.
  * @throws JsonFault, EncodingFault with the cause and its place
  */
-export function readJsonText(
-  bytes: Uint8Array,
-  { charset, depthMax, ordered, place }: JsonRules = {},
-): unknown {
+export function readJsonText(bytes: Uint8Array, { charset, depthMax, ordered, place }: JsonRules = {}): unknown {
   const { isUtf8, text } = decodeText(bytes, charset, place);
-  if (needsCare(isUtf8 ? bytes : encoder.encode(text), text, depthMax))
-    return new JsonReader(text, place).read();
+  if (needsCare(isUtf8 ? bytes : encoder.encode(text), text, depthMax)) return new JsonReader(text, place).read();
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -84,8 +80,7 @@ function needsCare(bytes: Uint8Array, text: string, depthMax = Number.POSITIVE_I
       let end = endOfDigits(bytes, index + 1);
       const hasExponent = (bytes[end]! | 0x20) === exponentSign;
       if (hasExponent) end = endOfDigits(bytes, end + 2);
-      if (!found && (hasExponent || end - index > digitsHeld))
-        found = mayChange(numberIn(bytes, text, index, end));
+      if (!found && (hasExponent || end - index > digitsHeld)) found = mayChange(numberIn(bytes, text, index, end));
       index = end - 1;
     } else if (byte === 0x7b || byte === 0x5b) {
       depth += 1;
@@ -122,8 +117,7 @@ function endOfLongString(bytes: Uint8Array, from: number): number {
 
 function endOfDigits(bytes: Uint8Array, from: number): number {
   let index = from;
-  for (let byte = bytes[index]!; (byte >= zero && byte <= nine) || byte === point; byte = bytes[index]!)
-    index += 1;
+  for (let byte = bytes[index]!; (byte >= zero && byte <= nine) || byte === point; byte = bytes[index]!) index += 1;
   return index;
 }
 
@@ -148,8 +142,6 @@ function written(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map((item) => written(item ?? null)).join(',')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if ('toJSON' in value && typeof value.toJSON === 'function') return written(value.toJSON());
-  const members = Object.entries(value).filter(
-    ([, member]) => member !== undefined && typeof member !== 'function',
-  );
+  const members = Object.entries(value).filter(([, member]) => member !== undefined && typeof member !== 'function');
   return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${written(member)}`).join(',')}}`;
 }

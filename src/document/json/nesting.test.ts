@@ -3,9 +3,7 @@ import { expect, test } from 'vitest';
 import { isNestedDeeper } from './nesting.ts';
 
 function depthOf(value: unknown): number {
-  return typeof value === 'object' && value !== null
-    ? 1 + Math.max(0, ...Object.values(value).map(depthOf))
-    : 0;
+  return typeof value === 'object' && value !== null ? 1 + Math.max(0, ...Object.values(value).map(depthOf)) : 0;
 }
 
 test('the nesting of a text is that of its value, whatever its strings contain', () => {

@@ -1,8 +1,6 @@
 /** Measures the nesting of a JSON text without parsing it. */
 
-const [quote, backslash, openArray, closeArray, openObject, closeObject] = [
-  0x22, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d,
-];
+const [quote, backslash, openArray, closeArray, openObject, closeObject] = [0x22, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d];
 
 /** Whether valid JSON in UTF-8 has more than `depthMax` arrays and objects within each other. */
 export function isNestedDeeper(json: Uint8Array, depthMax: number): boolean {

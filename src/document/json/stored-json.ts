@@ -25,7 +25,6 @@ function withExact(rounded: unknown, quoted: unknown): unknown {
   if (typeof rounded !== typeof quoted) return new ExactNumber(quoted as string);
   if (typeof rounded !== 'object' || rounded === null) return rounded;
   const members = rounded as Record<string, unknown>;
-  for (const name of Object.keys(members))
-    members[name] = withExact(members[name], (quoted as JsonObject)[name]);
+  for (const name of Object.keys(members)) members[name] = withExact(members[name], (quoted as JsonObject)[name]);
   return members;
 }

@@ -164,8 +164,7 @@ function choiceOf(members: readonly Member[], dropped: readonly Marks[], held: C
     }
   return (holder, shown) => {
     // A side that showed another value than that of its ancestor would seem to have replaced it.
-    const choice =
-      own.get(holder) ?? (choices.find(([{ marks }]) => marks.heads.some(holder)) ?? choices[0]!)[1];
+    const choice = own.get(holder) ?? (choices.find(([{ marks }]) => marks.heads.some(holder)) ?? choices[0]!)[1];
     return choice(holder, shown.add(choice));
   };
 }

@@ -67,9 +67,7 @@ function areAlike(leaves: readonly ResolvableLeaf[]): boolean {
 /** An arbitrary order that all replicas share (invariant 3). An edit comes after a deletion. */
 function compareContents(a: ResolvableLeaf, b: ResolvableLeaf): number {
   return (
-    Number(b.deleted) - Number(a.deleted) ||
-    compareBytes(a.body, b.body) ||
-    compareBytes(namedBlobs(a), namedBlobs(b))
+    Number(b.deleted) - Number(a.deleted) || compareBytes(a.body, b.body) || compareBytes(namedBlobs(a), namedBlobs(b))
   );
 }
 

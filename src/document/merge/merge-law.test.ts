@@ -39,12 +39,7 @@ function valuesOf(known: Writes, path: string): string[] {
 }
 
 /** A person sees only one side's value of a contested member, unless he settles the conflict. */
-function writesOf(
-  known: Writes,
-  before: JsonObject,
-  after: JsonObject,
-  settles = false,
-): Omit<Write, 'revision'>[] {
+function writesOf(known: Writes, before: JsonObject, after: JsonObject, settles = false): Omit<Write, 'revision'>[] {
   const differs = (path: string) =>
     settles
       ? valuesOf(known, path).join() !== nameOf(valueAt(after, path))
@@ -65,10 +60,7 @@ function writesOf(
 
 function expectLaw({ sides }: Replica, known: Writes): void {
   const judged = places
-    .filter(
-      (path) =>
-        !places.some((object) => isInside(path, object) && valuesOf(known, object).join() !== 'object'),
-    )
+    .filter((path) => !places.some((object) => isInside(path, object) && valuesOf(known, object).join() !== 'object'))
     .map((path) => ({ path, values: valuesOf(known, path) }));
   const needed = judged.reduce((sum, { values }) => sum + values.length - 1, 1);
   // The manual's limit: at most eight sides receive the changes of other members.
@@ -85,12 +77,9 @@ function expectLaw({ sides }: Replica, known: Writes): void {
 /** The manual's limit: the very same edit at two replicas is recognised only among the last six replaced writes. */
 function mayComeBack(known: Writes, path: string, value: string): boolean {
   const all = [...known].filter((write) => write.path === path);
-  const isRepeated = (write: Write) =>
-    all.some((other) => other !== write && other.revision === write.revision);
+  const isRepeated = (write: Write) => all.some((other) => other !== write && other.revision === write.revision);
   const countSince = ({ revision }: Write) =>
-    new Set(
-      all.map((other) => other.revision).filter((other) => generationOf(other) >= generationOf(revision)),
-    ).size;
+    new Set(all.map((other) => other.revision).filter((other) => generationOf(other) >= generationOf(revision))).size;
   return all.some((write) => write.value === value && isRepeated(write) && countSince(write) > 7);
 }
 
@@ -102,8 +91,7 @@ function isAnyObjectContested(known: Writes): boolean {
 function edited(known: Writes, before: JsonObject, path: string, value: unknown): JsonObject | undefined {
   const isContested = (each: string) => valuesOf(known, each).length > 1;
   const isObject = (each: string) => valuesOf(known, each).includes('object');
-  if (places.some((each) => isContested(each) && (isInside(each, path) || isInside(path, each))))
-    return undefined;
+  if (places.some((each) => isContested(each) && (isInside(each, path) || isInside(path, each)))) return undefined;
   if (isContested(path) && isObject(path)) return undefined;
   const after = structuredClone(before);
   const names = path.split('.');
@@ -128,10 +116,7 @@ function stories(more: Record<string, number>, change = anyChange) {
     weight,
     arbitrary: fc.record({ kind: fc.constant(kind), at: who, from: who, change }),
   }));
-  return fc.tuple(
-    fc.integer({ min: 2, max: 6 }),
-    fc.array(fc.oneof(...steps), { maxLength: 60, size: 'max' }),
-  );
+  return fc.tuple(fc.integer({ min: 2, max: 6 }), fc.array(fc.oneof(...steps), { maxLength: 60, size: 'max' }));
 }
 
 type Story = ReturnType<typeof stories> extends fc.Arbitrary<infer Value> ? Value : never;
@@ -231,41 +216,37 @@ it('does so for replicas that were away for longer than the history is kept', ()
 }, 600_000);
 
 it('comes to rest and loses no last write where marks are dropped on the way, as between two clusters', () => {
-  const steps = fc.array(
-    fc.tuple(who, who, fc.constantFrom('a', 'b', 'c', 'copy', 'copy', 'copy', 'compact')),
-    { maxLength: 50, size: 'max' },
-  );
-  const property = fc.property(
-    fc.array(fc.boolean(), { minLength: 2, maxLength: 5 }),
-    steps,
-    (kinds, story) => {
-      const replicas = kinds.map((keepsMarks) => new Replica({ keepsMarks }));
-      const at = (place: number) => replicas[place % replicas.length]!;
-      for (const replica of replicas) replica.put({ a: [], b: [], c: [] });
-      // People only add to lists, so each item has to be on some side in the end.
-      const items: number[] = [];
-      for (const [item, [one, other, kind]] of story.entries()) {
-        if (kind === 'copy') at(one).pull(at(other), false);
-        else if (kind === 'compact') at(one).compact();
-        else {
-          at(one).change({ [kind]: [...(at(one).sides[0]![kind] as number[]), item] });
-          items.push(item);
-        }
-        at(one).settle();
+  const steps = fc.array(fc.tuple(who, who, fc.constantFrom('a', 'b', 'c', 'copy', 'copy', 'copy', 'compact')), {
+    maxLength: 50,
+    size: 'max',
+  });
+  const property = fc.property(fc.array(fc.boolean(), { minLength: 2, maxLength: 5 }), steps, (kinds, story) => {
+    const replicas = kinds.map((keepsMarks) => new Replica({ keepsMarks }));
+    const at = (place: number) => replicas[place % replicas.length]!;
+    for (const replica of replicas) replica.put({ a: [], b: [], c: [] });
+    // People only add to lists, so each item has to be on some side in the end.
+    const items: number[] = [];
+    for (const [item, [one, other, kind]] of story.entries()) {
+      if (kind === 'copy') at(one).pull(at(other), false);
+      else if (kind === 'compact') at(one).compact();
+      else {
+        at(one).change({ [kind]: [...(at(one).sides[0]![kind] as number[]), item] });
+        items.push(item);
       }
-      const merges = () => replicas.reduce((sum, replica) => sum + replica.merges.size, 0);
-      const goRound = (rounds: number) => {
-        for (let round = 0; round < rounds * replicas.length; round++) {
-          for (const [place, replica] of replicas.entries()) replica.pull(at(place + 1), false);
-          for (const replica of replicas) replica.settle();
-        }
-        return merges();
-      };
-      expect(goRound(8)).toEqual(goRound(1));
-      for (const { live } of replicas) expect(live).toEqual(at(0).live);
-      const kept = at(0).sides.flatMap((side) => Object.values(side).flat());
-      expect(items.filter((item) => !kept.includes(item))).toEqual([]);
-    },
-  );
+      at(one).settle();
+    }
+    const merges = () => replicas.reduce((sum, replica) => sum + replica.merges.size, 0);
+    const goRound = (rounds: number) => {
+      for (let round = 0; round < rounds * replicas.length; round++) {
+        for (const [place, replica] of replicas.entries()) replica.pull(at(place + 1), false);
+        for (const replica of replicas) replica.settle();
+      }
+      return merges();
+    };
+    expect(goRound(8)).toEqual(goRound(1));
+    for (const { live } of replicas) expect(live).toEqual(at(0).live);
+    const kept = at(0).sides.flatMap((side) => Object.values(side).flat());
+    expect(items.filter((item) => !kept.includes(item))).toEqual([]);
+  });
   fc.assert(property, { numRuns, endOnFailure });
 }, 600_000);

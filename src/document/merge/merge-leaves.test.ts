@@ -18,10 +18,7 @@ function cross(one: Replica, other: Replica): void {
 describe('merges that cross', () => {
   function crossed(options?: { keepsMarks: boolean }): [Replica, Replica] {
     const [a, b] = pair({ a: 0, b: 0 }, options);
-    const [a1, b1] = [
-      new Replica(options).pull(a.change({ a: 1 })),
-      new Replica(options).pull(b.change({ b: 1 })),
-    ];
+    const [a1, b1] = [new Replica(options).pull(a.change({ a: 1 })), new Replica(options).pull(b.change({ b: 1 }))];
     return [a.change({ a: 2 }).pull(b1).settle(), b.change({ b: 2 }).pull(a1).settle()];
   }
 

@@ -68,9 +68,7 @@ export function planMerge(merging: Merging): () => Settlement {
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
   const texts = text && planTexts(text, chosen, chosenBodies, history);
-  const dropped = leaves.flatMap(
-    ({ deleted, revision }) => (deleted && storedMarks(history, revision)?.dropped) || [],
-  );
+  const dropped = leaves.flatMap(({ deleted, revision }) => (deleted && storedMarks(history, revision)?.dropped) || []);
   return () => {
     const members = texts?.() ?? [];
     const takesFirstText = (at: number) =>
@@ -83,10 +81,7 @@ export function planMerge(merging: Merging): () => Settlement {
 }
 
 /** Merges that crossed a deletion bring nothing new, and must not bring the document back. */
-function deletionOfAll(
-  live: readonly ResolvableLeaf[],
-  { history, leaves }: Merging,
-): Settlement | undefined {
+function deletionOfAll(live: readonly ResolvableLeaf[], { history, leaves }: Merging): Settlement | undefined {
   for (const leaf of live.length > 0 ? leaves : []) {
     if (!leaf.deleted || storedMarks(history, leaf.revision)?.isDeletion !== true) continue;
     const deletion = traced(history, leaf.revision)!;
@@ -131,9 +126,7 @@ function markedSides(
     marks[at] && marks[at].origin === first?.origin ? [{ ...side, marks: marks[at] }] : [],
   );
   // A leaf that says the same as another one needs no marks of its own.
-  const twins = new Map(
-    (sound.length > 0 ? sound : [{ ...plain[0]!, marks: noMarks }]).map((s) => [s.text, s]),
-  );
+  const twins = new Map((sound.length > 0 ? sound : [{ ...plain[0]!, marks: noMarks }]).map((s) => [s.text, s]));
   return plain.flatMap((side) => {
     const twin = sound.find(({ leaf }) => leaf === side.leaf) ?? twins.get(side.text);
     return twin ? [{ ...side, marks: twin.marks, isTwin: twin.leaf !== side.leaf }] : [];
@@ -171,9 +164,7 @@ function goalsOf(
     .sort((a, b) => (a.revpos || generationMax) - (b.revpos || generationMax));
   const stubs = new Map(all.map((stub) => [stub.blob + stub.name, stub]));
   // Borrowed marks do not tell of their side's text.
-  const areMarksWhole = sides.every(
-    ({ isTwin, marks }) => marks !== noMarks && !(isTwin && texts.length > 0),
-  );
+  const areMarksWhole = sides.every(({ isTwin, marks }) => marks !== noMarks && !(isTwin && texts.length > 0));
   // Marks alone are worth a revision only if they are kept, or each such revision would call for another one. Those of texts are not.
   // Nor are marks that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
   const isKept = ({ marks, stored }: Side) => stored && (stored === marks || stored.origin !== marks.origin);
@@ -195,8 +186,7 @@ function goalsOf(
     const lacksMarks = () => areMarksWanted && marks !== undefined && !!unseenWrites([side], result);
     const isBehind = isUpdated && (!saysTheSame(leaf, next) || lacksMarks());
     const hasNewMarks = isUpdated && (stored === undefined || stored.origin !== side.marks.origin);
-    const borrowed =
-      marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
+    const borrowed = marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
     const isFlagged = takesFirstText(result.places[0]!);
     const spent = others.map((other) => other.leaf);
     return { leaf, spent, next, borrowed, isFlagged, isBehind, hasNewMarks };
@@ -211,9 +201,7 @@ function settlementOf(
   const staying = new Set(goals.map(({ leaf }) => leaf));
   const going = new Set(leaves.filter((leaf) => !staying.has(leaf)));
   if (!goals.some(({ isBehind }) => isBehind) && (going.size === 0 || !neverEnds))
-    return going.size > 0
-      ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) }
-      : { kind: 'kept' };
+    return going.size > 0 ? { kind: 'ended', revisions: [...going].map(({ revision }) => revision) } : { kind: 'kept' };
   const made = goals.map((goal, rank) => stepsTo(goal, history, rank > 0));
   const revisions = made.flat();
   // Invariant 2: the winner's side gets further revisions until it is ahead again.
@@ -272,8 +260,6 @@ function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {
 function saysTheSame(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
   const isEqual = a.body.length === b.body.length && a.body.every((byte, at) => byte === b.body[at]);
   const filesOf = ({ attachments }: typeof b) =>
-    String(
-      attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort(),
-    );
+    String(attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort());
   return isEqual && filesOf(a) === filesOf(b);
 }

@@ -3,13 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { digest128 } from '../../runtime/digest.ts';
 import { commonAncestor } from '../graph/ancestors.ts';
 import { deriveRevision, type Revision } from '../graph/revision.ts';
-import {
-  addRevision,
-  emptyGraph,
-  liveConflicts,
-  type RevisionGraph,
-  union,
-} from '../graph/revision-graph.ts';
+import { addRevision, emptyGraph, liveConflicts, type RevisionGraph, union } from '../graph/revision-graph.ts';
 import type { Stamp } from '../stamp.ts';
 import { ruleNamed } from '../text/text-rule.ts';
 import { resolveByTime } from './last-write-wins.ts';
@@ -56,12 +50,7 @@ function settle(rule: ResolverRule, leaves: readonly ResolvableLeaf[], base?: Co
     const parents = revision.startsWith('1-') ? [] : [root];
     graph = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
   }
-  return settleIn(
-    rule,
-    leaves,
-    graph,
-    (wanted) => leaves.find(({ revision }) => revision === wanted) ?? base,
-  );
+  return settleIn(rule, leaves, graph, (wanted) => leaves.find(({ revision }) => revision === wanted) ?? base);
 }
 
 const known = (value: unknown, attachments: readonly ReturnType<typeof attachment>[] = []): Content => ({
@@ -121,12 +110,8 @@ describe('merge', () => {
     expect(settle('merge', [leaf('2-a', { n: 2 }), leaf('2-b', { n: 1 })], known({ n: 0 }))).toEqual({
       kind: 'kept',
     });
-    expect(settle('merge', [leaf('2-a', { l: [1] }), leaf('2-b', { l: [2] })], known({ l: [] })).kind).toBe(
-      'kept',
-    );
-    expect(settle('merge', [leaf('2-a', { l: {} }), leaf('2-b', { l: 2 })], known({ l: 1 })).kind).toBe(
-      'kept',
-    );
+    expect(settle('merge', [leaf('2-a', { l: [1] }), leaf('2-b', { l: [2] })], known({ l: [] })).kind).toBe('kept');
+    expect(settle('merge', [leaf('2-a', { l: {} }), leaf('2-b', { l: 2 })], known({ l: 1 })).kind).toBe('kept');
   });
 
   it('keeps the conflict where the ancestor is lost, unless all say the same', () => {
@@ -137,9 +122,7 @@ describe('merge', () => {
 
   it('takes both sides of documents that have nothing in common', () => {
     const resolution = settle('merge', [leaf('1-a', { a: 1, __proto__x: 1 }), leaf('1-b', { b: 2 })]);
-    expect(resolution.kind === 'merged' && text(resolution.revision.body)).toBe(
-      '{"__proto__x":1,"a":1,"b":2}',
-    );
+    expect(resolution.kind === 'merged' && text(resolution.revision.body)).toBe('{"__proto__x":1,"a":1,"b":2}');
   });
 
   it('merges attachments by name', () => {
@@ -194,15 +177,7 @@ describe('the common ancestor', () => {
   it('is the last revision that all leaves come from', () => {
     expect(of(graph(node('1-a'), node('2-b', '1-a'), node('3-c', '2-b'), node('3-d', '2-b')))).toBe('2-b');
     expect(
-      of(
-        graph(
-          node('1-a'),
-          node('2-b', '1-a'),
-          node('2-c', '1-a'),
-          node('3-d', '2-b', '2-c'),
-          node('3-e', '2-c'),
-        ),
-      ),
+      of(graph(node('1-a'), node('2-b', '1-a'), node('2-c', '1-a'), node('3-d', '2-b', '2-c'), node('3-e', '2-c'))),
     ).toBe('2-c');
   });
 

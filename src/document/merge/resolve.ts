@@ -13,13 +13,7 @@
  * The rules are in merge-leaves.ts and last-write-wins.ts.
  */
 
-import {
-  type Digest,
-  deriveRevision,
-  generationMax,
-  generationOf,
-  type Revision,
-} from '../graph/revision.ts';
+import { type Digest, deriveRevision, generationMax, generationOf, type Revision } from '../graph/revision.ts';
 import type { Stamp } from '../stamp.ts';
 import type { TextRule } from '../text/text-rule.ts';
 import type { Content } from './marks.ts';

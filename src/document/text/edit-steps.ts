@@ -131,8 +131,7 @@ function valuesIn(values: readonly unknown[], depth = 0): number {
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue;
     const members = Object.values(value);
     count += valuesIn(members, depth + 1);
-    if (!Array.isArray(value) && members.length >= largeObjectMembersMin)
-      count += members.length * valuesOfMember;
+    if (!Array.isArray(value) && members.length >= largeObjectMembersMin) count += members.length * valuesOfMember;
   }
   return count;
 }

@@ -30,8 +30,7 @@ export function keepsLines(pieces: readonly Piece[], sides: readonly Snapshot[])
       const span = pieces.slice(words[at], to + 1);
       const [left, right] = [span[0]!, span.at(-1)!];
       if (![left, right].some(isNew) || !span.some((piece) => isNew(piece) && isWritten(piece))) return true;
-      const spaces =
-        left.text.slice(left.text.trimEnd().length) + right.text.slice(0, right.text.search(/\S/));
+      const spaces = left.text.slice(left.text.trimEnd().length) + right.text.slice(0, right.text.search(/\S/));
       if (lineEnd.test(spaces)) return true;
       const between = span.slice(1, -1);
       const ends = between.filter(({ text }) => lineEnd.test(text));

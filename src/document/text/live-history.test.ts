@@ -14,8 +14,7 @@ function world() {
     [ann.clientID, 'Ann'],
     [ben.clientID, 'Ben'],
   ]);
-  const add = (at: Doc, timeMs: number) =>
-    addVersion(at, { by: [], timeMs, nameOf: (client) => names.get(client) });
+  const add = (at: Doc, timeMs: number) => addVersion(at, { by: [], timeMs, nameOf: (client) => names.get(client) });
   return { node, ann, ben, add };
 }
 

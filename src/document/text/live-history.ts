@@ -10,15 +10,7 @@
  */
 
 import { fromBase64, toBase64 } from 'lib0/buffer';
-import {
-  createSnapshot,
-  type Doc,
-  decodeSnapshot,
-  encodeSnapshot,
-  type ID,
-  type Snapshot,
-  snapshot,
-} from 'yjs';
+import { createSnapshot, type Doc, decodeSnapshot, encodeSnapshot, type ID, type Snapshot, snapshot } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
 import { textWith } from './live-text.ts';
 import { deletersIn, historyName, signaturesOf } from './signatures.ts';
@@ -120,15 +112,16 @@ export function textAt(doc: Doc, count: number): string {
 /** The text of a later version, with what was added to an earlier one and what was removed. */
 export function changesBetween(doc: Doc, from: number, to: number): readonly Change[] {
   const names = namesOf(doc);
-  const parts: readonly { insert?: unknown; attributes?: { ychange?: Omit<Change, 'text'> } }[] =
-    doc.transact((transaction) => {
+  const parts: readonly { insert?: unknown; attributes?: { ychange?: Omit<Change, 'text'> } }[] = doc.transact(
+    (transaction) => {
       const deleterOf = deletersIn(transaction);
       const describe = (change: Change['change'], id: ID) => {
         const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
         return { change, ...(name !== undefined && { by: name }) };
       };
       return doc.getText(textMember).toDelta(stateAt(doc, to), stateAt(doc, from), describe);
-    });
+    },
+  );
   return parts.flatMap(({ attributes, insert }) =>
     typeof insert === 'string' ? [{ text: insert, ...attributes?.ychange }] : [],
   );

@@ -141,9 +141,7 @@ export function mayGetState(
   always: boolean,
   has = mentions,
 ): boolean {
-  return (
-    (always && has(edited, textName)) || (before !== undefined && has(before, always ? textName : stateName))
-  );
+  return (always && has(edited, textName)) || (before !== undefined && has(before, always ? textName : stateName));
 }
 
 /** Whether the body may have a text of this name. This is much faster than parsing it. */
@@ -166,8 +164,7 @@ export function openText(newest: TextRevision, sources: TextSources, depth = 0):
   const former = parent && openState(parent.body);
   const before = parent && former && { body: parent.body, doc: former };
   if (own !== undefined && isWrittenByNode(body, own, before)) return own;
-  const doc =
-    parent !== undefined && depth < revisionsMax ? openText(parent, sources, depth + 1) : emptyText();
+  const doc = parent !== undefined && depth < revisionsMax ? openText(parent, sources, depth + 1) : emptyText();
   if (own !== undefined) addEdits(doc, own);
   return changeText(doc, plainTextOf(body), sources.digest);
 }

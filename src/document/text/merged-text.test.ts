@@ -31,19 +31,15 @@ function put(before: JsonObject, text: string, writer: string): JsonObject {
 it.each([
   ['in two places', 'tea\neggs\nmilk\n', 'tea\neggs\nmilk\nham\n'],
   ['one after the other', 'tea\nmilk\neggs\n', 'tea\nmilk\neggs\nham\n'],
-])(
-  'lines that a device added %s are there once, when two nodes merged one revision each',
-  (_, early, late) => {
-    const base = { text: 'List\ntea\nmilk\n' };
-    const other = { text: 'My List\ntea\nmilk\n' };
-    const first = { text: `List\n${early}` };
-    const merges = [first, { text: `List\n${late}` }].map((side) => merged(base, other, side));
-    // The merges have two nearest common ancestors, and either may count as their base.
-    for (const ancestor of [first, other])
-      for (const sides of [merges, merges.toReversed()])
-        expect(merged(ancestor, ...sides).text).toBe(`My List\n${late}`);
-  },
-);
+])('lines that a device added %s are there once, when two nodes merged one revision each', (_, early, late) => {
+  const base = { text: 'List\ntea\nmilk\n' };
+  const other = { text: 'My List\ntea\nmilk\n' };
+  const first = { text: `List\n${early}` };
+  const merges = [first, { text: `List\n${late}` }].map((side) => merged(base, other, side));
+  // The merges have two nearest common ancestors, and either may count as their base.
+  for (const ancestor of [first, other])
+    for (const sides of [merges, merges.toReversed()]) expect(merged(ancestor, ...sides).text).toBe(`My List\n${late}`);
+});
 
 it('a line stays although a line of the other side begins with its words', () => {
   const { text } = merged({ text: 'tea' }, { text: 'tea\nmilk' }, { text: 'tea\nmilk chocolate' });
@@ -138,9 +134,7 @@ describe('whole texts that nodes have taken', () => {
   ])('merge without their ancestor: %j became %j and %j', (text, one, other, wanted) => {
     const base = put({}, text, '');
     for (const names of ['ab', 'cd', 'ef', 'gh']) {
-      const sides = [one, other].map((texts, at) =>
-        texts.reduce((body, next) => put(body, next, names[at]!), base),
-      );
+      const sides = [one, other].map((texts, at) => texts.reduce((body, next) => put(body, next, names[at]!), base));
       expect(mergedText(sides, gone, digest128)).toMatchObject({ text: expect.stringMatching(wanted) });
     }
   });

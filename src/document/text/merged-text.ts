@@ -64,8 +64,7 @@ export function mergedText(
 ): JsonObject | 'conflict' {
   const [first, texts] = [sides[0], sides.map(plainTextOf)];
   const { areApart, text: before } = ancestry;
-  const areDrafts =
-    areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
+  const areDrafts = areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
   if (areDrafts && !texts.includes(before) && mergeWords(before, texts) !== undefined)
     return { text: mergeWrites(before, texts, digest) };
   if (first === undefined || sides.every((side) => hasSameText(side, first))) return onlyText(first ?? {});
@@ -139,9 +138,7 @@ export function mergeWrites(before: string, texts: readonly string[], digest: Di
     mendJoin(doc, add(doc, changeText(copyOf(base), text, digest, String(at), 'writer')), digest),
   );
   const joined = sharedText(doc);
-  return keepLines.every(Boolean) && addsUp(before, texts, joined)
-    ? joined
-    : (mergeWords(before, texts) ?? joined);
+  return keepLines.every(Boolean) && addsUp(before, texts, joined) ? joined : (mergeWords(before, texts) ?? joined);
 }
 
 /** Returns both states as they were. */

@@ -95,8 +95,7 @@ function continuerOf(revisions: readonly Revision[], bodies: readonly JsonObject
   return (state) => {
     const [edits, sources] = [snapshot(state), sourcesOf(state)];
     // Releases before 0.3.0 named no sources either.
-    if (sources.length === 0 && guessesOf(state).size === 0 && mayHideGuess(state, edits, known))
-      return false;
+    if (sources.length === 0 && guessesOf(state).size === 0 && mayHideGuess(state, edits, known)) return false;
     if (bodies.length === 0) return guessesOf(state).size === 0;
     return states.every((own, at) =>
       own !== undefined && (own.store.clients.size > 0 || edits.sv.size === 0)

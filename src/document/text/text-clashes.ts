@@ -67,9 +67,7 @@ function clashingLines(before: string, sides: readonly string[]): readonly Clash
     if (changers.size < 2) return [];
     const [from, to] = [group[0]!.index, group.reduce((end, hunk) => Math.max(end, endOf(hunk)), 0)];
     const shown = [...changers].sort().map((side) => {
-      const own = group
-        .filter((hunk) => hunk.side === side)
-        .map((hunk) => ({ ...hunk, index: hunk.index - from }));
+      const own = group.filter((hunk) => hunk.side === side).map((hunk) => ({ ...hunk, index: hunk.index - from }));
       return shortened(applied(before.slice(from, to), own));
     });
     return new Set(shown).size < 2 ? [] : [{ sides: shown }];

@@ -25,8 +25,8 @@ const wordsLengthMax = 200_000;
 
 const lines = /[^\r\n]*(?:\r\n?|\n)|[^\r\n]+/g;
 /** A letter of a script that has spaces between its words. In other scripts each character counts as a word. ASCII stands apart for speed. */
-export const letter =
-  /(?:[A-Za-z0-9]|(?![\p{ASCII}\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}])/u.source;
+export const letter = /(?:[A-Za-z0-9]|(?![\p{ASCII}\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}])/u
+  .source;
 const words = new RegExp(`${letter}{1,100}|.`, 'gsu');
 const wordsAlone = new RegExp(`${letter}{1,100}|[\\p{L}\\p{N}]`, 'gu');
 

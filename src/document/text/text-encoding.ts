@@ -26,11 +26,7 @@ export interface DecodedText {
  * @param place describes a position for the error message; needed when the text is a part of a longer one
  * @throws EncodingFault which names the first byte that is not UTF-8
  */
-export function decodeText(
-  bytes: Uint8Array,
-  charset?: string,
-  place?: (index: number) => string,
-): DecodedText {
+export function decodeText(bytes: Uint8Array, charset?: string, place?: (index: number) => string): DecodedText {
   // ASCII text in UTF-16 is also valid UTF-8: the same letters with zeros between them. So a named UTF-16 is used at once.
   const text = isWide(charset) ? undefined : asUtf8(bytes);
   if (text !== undefined) return { text, isUtf8: true };
@@ -75,8 +71,7 @@ export function* decodeParts(encoding: string, bytes: Uint8Array, partBytes: num
     }
   } catch (cause) {
     // RangeError: no decoder has this name. TypeError: the bytes are not in this encoding.
-    const why =
-      cause instanceof RangeError ? 'is no encoding that is known here' : 'is not what the text is in';
+    const why = cause instanceof RangeError ? 'is no encoding that is known here' : 'is not what the text is in';
     throw new EncodingFault(`${JSON.stringify(encoding.slice(0, 40))} ${why}`);
   }
 }
@@ -86,9 +81,7 @@ function foreignByte(bytes: Uint8Array, place?: (index: number) => string): stri
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
   let at = 0;
   for (let index = text.indexOf('\ufffd'); index >= 0; index = text.indexOf('\ufffd', index + 1)) {
-    at += encoder.encode(
-      text.slice(index === 0 ? 0 : text.lastIndexOf('\ufffd', index - 1) + 1, index),
-    ).length;
+    at += encoder.encode(text.slice(index === 0 ? 0 : text.lastIndexOf('\ufffd', index - 1) + 1, index)).length;
     // The text may contain the replacement character itself, which is no fault.
     const isWritten = bytes[at] === 0xef && bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd;
     if (!isWritten) return describeByte(bytes, at, place?.(index) ?? placeIn(text, index));

@@ -42,11 +42,7 @@ export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boole
  * @param doc is their join
  * @param ancestor the text from which both come, if it is known
  */
-export function mayBeMisjoined(
-  doc: Doc,
-  sides: readonly [Snapshot, Snapshot],
-  ancestor: string | undefined,
-): boolean {
+export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot], ancestor: string | undefined): boolean {
   const shared = sharedBy(...sides);
   const guessers = sides.filter((side) => mayHideGuess(doc, side, shared)).length;
   const isLive = wasEditedLive(doc);
@@ -75,8 +71,7 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
   for (const piece of piecesOf(doc, [shared])) {
     if (isShownIn(shared, piece)) {
       // Two words stay apart although both sides have deleted the space between them.
-      if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`))
-        parts.push(' ');
+      if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`)) parts.push(' ');
       parts.push(piece.text);
       hadGap = false;
     } else hadGap ||= isKnownIn(shared, piece) && noLetter.test(piece.text);
@@ -89,8 +84,7 @@ function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): strin
 function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | undefined): boolean {
   let [isFound, followsDeletion] = [false, false];
   for (const piece of piecesOf(doc, [shared])) {
-    if (isKnownIn(shared, piece))
-      followsDeletion = !piece.isShown && (followsDeletion || !isShownIn(shared, piece));
+    if (isKnownIn(shared, piece)) followsDeletion = !piece.isShown && (followsDeletion || !isShownIn(shared, piece));
     else if (kindOfAuthor(piece.id.client) === 'editor') {
       if (followsDeletion) return true;
       isFound = true;

@@ -106,8 +106,7 @@ function byLine({ index, insert, remove }: Difference): readonly Difference[] {
 
 function linesWithSameWord(before: readonly string[], after: readonly string[]) {
   if (before.length === 0 || after.length === 0) return [];
-  if (before.length === 1 && after.length === 1)
-    return shareWord(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
+  if (before.length === 1 && after.length === 1) return shareWord(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
   const [one, other] = [before.map(firstWords), after.map(firstWords)];
   const lineOfEachWord = (lines: typeof one) => lines.flatMap((words, line) => words.map(() => line));
   const [fromLines, toLines] = [lineOfEachWord(one), lineOfEachWord(other)];
@@ -136,9 +135,7 @@ function mergeAdded(added: readonly string[], isReplaced: boolean): string | und
 
 /** Whether two of these texts have the same line. Blank lines do not count. */
 export function shareLine(texts: readonly string[]): boolean {
-  const lines = texts
-    .flatMap((text) => [...new Set(linesOf(text).map((line) => line.trim()))])
-    .filter(Boolean);
+  const lines = texts.flatMap((text) => [...new Set(linesOf(text).map((line) => line.trim()))]).filter(Boolean);
   return new Set(lines).size < lines.length;
 }
 

@@ -57,9 +57,7 @@ function parseMerge(value: unknown): Merge {
   const isRevision = (each: unknown) => typeof each === 'string' && parseRevision(each) !== undefined;
   if (!Array.isArray(parents) || parents.length > parentsMax || !parents.every(isRevision))
     throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
-  const digests = Object.entries(
-    asObject(attachments ?? {}, 'The attachments of a merge must be an object.'),
-  );
+  const digests = Object.entries(asObject(attachments ?? {}, 'The attachments of a merge must be an object.'));
   return { parents, attachmentDigests: digests as [string, string][] };
 }
 
@@ -68,8 +66,7 @@ function provenParents(
   { body, deleted, revision }: ReplicatedRevision,
   merge: Merge | undefined,
 ): readonly Revision[] | undefined {
-  if (merge === undefined || deriveRevision({ ...merge, body, deleted }, digest128) === revision)
-    return merge?.parents;
+  if (merge === undefined || deriveRevision({ ...merge, body, deleted }, digest128) === revision) return merge?.parents;
   throw failure('bad_request', `The revision ${revision} was not made from these parents.`);
 }
 

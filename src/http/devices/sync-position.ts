@@ -101,8 +101,7 @@ export function isAtEnd(database: Database, text: unknown, first: SyncPosition):
   const { basis, expiresMs, from, since, trail } = parsePosition(text);
   // A device that never syncs would let its position expire.
   if (basis !== first.basis || from !== undefined || expiresMs !== first.expiresMs) return false;
-  if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.feed.mayLack(visit)))
-    return false;
+  if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.feed.mayLack(visit))) return false;
   const place = database.feed.readThrough(since) ?? 0;
   return place === database.feed.visibleMark().through && place >= Number.parseInt(since, 10);
 }
@@ -112,14 +111,12 @@ function parsePosition(text: unknown): SyncPosition {
     /^(\w+) (\d+) (\S{1,1100})(?: (\S+))?$/.exec(typeof text === 'string' ? text : '') ?? [];
   if (basis === undefined || since === undefined)
     throw failure('bad_request', '`position` must be one that `_sync` has given.');
-  const visits = [...since.matchAll(visitText)]
-    .slice(0, visitsMax)
-    .map(([, feed = '', place, ms, chapter]) => ({
-      feed,
-      place: Number(place),
-      chapter,
-      ms: Number(ms),
-    }));
+  const visits = [...since.matchAll(visitText)].slice(0, visitsMax).map(([, feed = '', place, ms, chapter]) => ({
+    feed,
+    place: Number(place),
+    chapter,
+    ms: Number(ms),
+  }));
   const stranded = strandedText.exec(since)?.[1];
   return {
     basis,

@@ -5,9 +5,7 @@ import { emptyGraph } from '../../document/graph/revision-graph.ts';
 import { type SyncedDocument, type Traces, writeHistory } from '../../document/synced-document.ts';
 
 /** A function that gives the traces of a document, as the replica has it and whether the device gets it. */
-export async function tracer(
-  database: Database,
-): Promise<(document: SyncedDocument, isSent: boolean) => Traces> {
+export async function tracer(database: Database): Promise<(document: SyncedDocument, isSent: boolean) => Traces> {
   const purged = new Set<string>();
   let recorded = 0;
   for await (const records of database.purgeRecords()) {

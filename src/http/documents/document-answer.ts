@@ -8,12 +8,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision, ReadOptions } from '../../database/model.ts';
-import {
-  type AttachmentStub,
-  documentParts,
-  type RenderOptions,
-  renderDocument,
-} from '../../document/document.ts';
+import { type AttachmentStub, documentParts, type RenderOptions, renderDocument } from '../../document/document.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
 import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
@@ -41,16 +36,8 @@ const contentChunkBytes = 262_144;
 export const stubsOnly: DocumentView = { content: 'stubs', since: undefined, path: true };
 
 /** The document as its reader may see it, attachments as stubs. @throws TercetError when a hook hides it */
-export function renderForReader(
-  exchange: Exchange,
-  database: Database,
-  document: DocumentRevision,
-): Uint8Array {
-  return throughHooks(
-    exchange,
-    database,
-    renderDocument(document, historyShown(exchange, database, document)),
-  );
+export function renderForReader(exchange: Exchange, database: Database, document: DocumentRevision): Uint8Array {
+  return throughHooks(exchange, database, renderDocument(document, historyShown(exchange, database, document)));
 }
 
 /**
@@ -248,11 +235,7 @@ async function writeBase64(answer: StreamedAnswer, content: AsyncIterable<Uint8A
 }
 
 /** @throws TercetError `not_found` with CouchDB's reason, `missing` or `deleted` */
-export function foundDocument(
-  reader: Pick<Database, 'read'>,
-  id: string,
-  options: ReadOptions,
-): DocumentRevision {
+export function foundDocument(reader: Pick<Database, 'read'>, id: string, options: ReadOptions): DocumentRevision {
   const outcome = reader.read(id, options);
   if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
   return outcome.document;

@@ -102,8 +102,7 @@ export async function admit(
   // The hook allows a user to change the present document. An edit of any other base could follow a deletion that comes meanwhile.
   const mayUndoDeletion =
     !exchange.principal.isAdmin &&
-    (parsed.revision === undefined ||
-      database.revisionsDifference(new Map([[id, [parsed.revision]]])).size > 0);
+    (parsed.revision === undefined || database.revisionsDifference(new Map([[id, [parsed.revision]]])).size > 0);
   const edited = await hooks.beforeEdit(edit, exchange.principal);
   if (mayUndoDeletion) throw failure('conflict');
   return { id, parsed: parseIncoming(exchange, edited, await longBody(exchange, edited)) };
@@ -128,10 +127,7 @@ export function refuseHalfCharacters({ parsed }: IncomingDocument): void {
   const found = halfCharacter.exec(text);
   if (found === null) return;
   const end = found.index + found[0].length;
-  const shown = text.slice(
-    Math.max(text.lastIndexOf('"', end - 1) + 1, end - found[1]!.length - shownBeforeHalf),
-    end,
-  );
+  const shown = text.slice(Math.max(text.lastIndexOf('"', end - 1) + 1, end - found[1]!.length - shownBeforeHalf), end);
   throw failure('bad_request', `invalid UTF-8 JSON: "${shown}" ends with half of a character.`);
 }
 
@@ -253,11 +249,7 @@ async function storeInline(
 }
 
 /** Stores the content of an attachment. @throws TercetError `too_large`, `quota_exceeded` */
-export function storeSent(
-  exchange: Exchange,
-  database: Database,
-  content: BlobContent,
-): Promise<BlobReference> {
+export function storeSent(exchange: Exchange, database: Database, content: BlobContent): Promise<BlobReference> {
   const room = roomOf(exchange, database);
   const { contentLimits, writeOptions } = exchange;
   return database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, room });
@@ -370,12 +362,6 @@ export function unsentDocument(
 }
 
 /** A stored attachment, for another revision or document. The content is not stored again. */
-export function copiedAttachment({
-  blob,
-  contentType,
-  digest,
-  length,
-  name,
-}: AttachmentStub): AttachmentEdit {
+export function copiedAttachment({ blob, contentType, digest, length, name }: AttachmentStub): AttachmentEdit {
   return { kind: 'stored', name, contentType, blob: { blob, digest, length } };
 }

@@ -27,10 +27,7 @@ export function longBody(exchange: Exchange, value: unknown): Promise<MadeBody> 
 }
 
 /** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
-async function makeBody(
-  { contentLimits, services, tenant }: Exchange,
-  document: JsonObject,
-): Promise<MadeBody> {
+async function makeBody({ contentLimits, services, tenant }: Exchange, document: JsonObject): Promise<MadeBody> {
   const { jsonDepthMax } = services.http.limits;
   const pieces: Uint8Array[] = [];
   let length = 0;

@@ -92,11 +92,7 @@ export async function writeRelated(
 }
 
 /** One part of a `multipart/mixed` answer: a document, a document with contents, or a note that it is missing. */
-export async function writeRevisionPart(
-  writing: Writing,
-  revision: OpenRevision,
-  view: DocumentView,
-): Promise<void> {
+export async function writeRevisionPart(writing: Writing, revision: OpenRevision, view: DocumentView): Promise<void> {
   const { exchange, database, parts } = writing;
   if (revision.kind === 'missing') {
     writeErrorPart(parts, { missing: revision.revision });
@@ -107,11 +103,7 @@ export async function writeRevisionPart(
     const boundary = newBoundary();
     const type = `Content-Type: ${multipartType('related', boundary)}`;
     parts.begin([`X-Doc-Id: ${withoutControls(document.id)}`, `X-Rev-Id: ${document.revision}`, type]);
-    await writeRelated(
-      { exchange, database, parts: new PartsWriter(parts.answer, boundary) },
-      document,
-      view,
-    );
+    await writeRelated({ exchange, database, parts: new PartsWriter(parts.answer, boundary) }, document, view);
     return;
   }
   parts.begin([jsonHeader]);

@@ -11,8 +11,7 @@ import { HintedError } from '../exchange/respond.ts';
 import type { BodyShape } from '../input/content-scanner.ts';
 import { asObject, member } from '../input/json-guard.ts';
 
-const hint =
-  '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
+const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
 
 export async function withPostedDocuments(
   exchange: Exchange,

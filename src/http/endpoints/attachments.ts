@@ -30,11 +30,7 @@ import { locationHeader } from './document-writing.ts';
 
 const contentTypeDefault = 'application/octet-stream';
 
-export async function readAttachment(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): Promise<void> {
+export async function readAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   refuseLocal(target);
   const named = exchange.query.get('rev');
   const reader = exchange.terms.documents ?? database;
@@ -47,11 +43,7 @@ export async function readAttachment(
   await sendContent(exchange, database, attachment);
 }
 
-async function sendContent(
-  exchange: Exchange,
-  database: Database,
-  attachment: AttachmentStub,
-): Promise<void> {
+async function sendContent(exchange: Exchange, database: Database, attachment: AttachmentStub): Promise<void> {
   const digest = attachment.digest.replace(/^md5-/, '');
   const etag = `"${digest}"`;
   if (sendNotModified(exchange, etag)) return;
@@ -104,11 +96,7 @@ async function sendBytesOf(
   answer.end();
 }
 
-export async function putAttachment(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): Promise<void> {
+export async function putAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   refuseLocal(target);
   const name = target.attachment ?? '';
   checkDocumentId(target.id, limits.documentIdBytesMax);
@@ -140,11 +128,7 @@ async function storeContent(exchange: Exchange, database: Database): Promise<Blo
   throw failure('bad_request', 'The content does not have the digest that Content-MD5 says.');
 }
 
-export async function deleteAttachment(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): Promise<void> {
+export async function deleteAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   refuseLocal(target);
   const base = baseRevision(exchange, undefined);
   await baseReadable(exchange, database, { id: target.id, base });

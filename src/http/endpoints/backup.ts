@@ -22,11 +22,7 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
-import {
-  isClosedByRestore,
-  readRestoreNotes,
-  restoreNotePrefix,
-} from '../../database/unfinished-restores.ts';
+import { isClosedByRestore, readRestoreNotes, restoreNotePrefix } from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
 import type { Strategy } from '../../services/strategy.ts';
@@ -72,9 +68,7 @@ export async function backUp(exchange: Exchange): Promise<void> {
     const here = new Set(taken.map(({ database }) => database.name));
     const away = names.filter((name) => !here.has(name) && services.databases.has(name));
     const elsewhere = new Set(away);
-    const unmade = query.has('database')
-      ? []
-      : [...notes].filter((name) => !here.has(name) && !elsewhere.has(name));
+    const unmade = query.has('database') ? [] : [...notes].filter((name) => !here.has(name) && !elsewhere.has(name));
     lines.json({
       tercet_backup: backupFormat,
       made_at: madeAt.toISOString(),
@@ -121,10 +115,7 @@ function count({ shared: { counters } }: Exchange, atMs: number): void {
 async function wanted(exchange: Exchange) {
   const { cluster, databases } = exchange.services;
   if (cluster?.hasDocuments() === false) {
-    throw failure(
-      'service_unavailable',
-      'This node is a witness, which keeps no documents: ask another node.',
-    );
+    throw failure('service_unavailable', 'This node is a witness, which keeps no documents: ask another node.');
   }
   const isCurrent = await catchUp(exchange);
   while (databases.isExchanging) await databases.exchanged();
@@ -132,10 +123,7 @@ async function wanted(exchange: Exchange) {
   if (one === undefined || databases.has(one))
     return { isCurrent, names: one === undefined ? databases.names() : [one] };
   if (isCurrent) throw noDatabase();
-  throw failure(
-    'service_unavailable',
-    'This node does not know the database, and no leader says whether it exists.',
-  );
+  throw failure('service_unavailable', 'This node does not know the database, and no leader says whether it exists.');
 }
 
 /** Undefined unless this node has a whole replica that it can read now. */
@@ -147,10 +135,7 @@ function readableHere({ services }: Exchange, name: string): Database | undefine
 }
 
 /** The nodes to ask for a database. This node may be among them, because its replica may have been exchanged a moment ago. */
-function holdersOf(
-  { services: { cluster, databases, leaderless, node } }: Exchange,
-  name: string,
-): readonly string[] {
+function holdersOf({ services: { cluster, databases, leaderless, node } }: Exchange, name: string): readonly string[] {
   if (cluster === undefined || databases.replication(name).reference === undefined) return [node.name];
   const members = cluster.status().members.filter(({ kind }) => kind !== 'witness');
   return leaderless?.place(name)?.owners ?? members.map((each) => each.name);
@@ -161,9 +146,7 @@ async function catchUpOn({ services }: Exchange, wanted: readonly Database[]): P
   const { databases, strategies } = services;
   const behind: string[] = [];
   for (const [name, strategy] of Object.entries<Strategy>(strategies ?? {})) {
-    const own = wanted.filter(
-      (each) => !each.isRetired && databases.replication(each.name).strategy === name,
-    );
+    const own = wanted.filter((each) => !each.isRetired && databases.replication(each.name).strategy === name);
     if (own.length > 0) behind.push(...(await strategy.catchUp(own.map((each) => each.name))));
   }
   return behind;
@@ -177,12 +160,7 @@ interface Taken {
   readonly lacks: string[];
 }
 
-function take(
-  exchange: Exchange,
-  database: Database,
-  release: () => void,
-  notes: ReadonlySet<string>,
-): Taken {
+function take(exchange: Exchange, database: Database, release: () => void, notes: ReadonlySet<string>): Taken {
   const isUnfinished = notes.has(database.name) || isClosedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);

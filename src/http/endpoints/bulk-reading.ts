@@ -9,12 +9,7 @@ import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import { isLost } from '../../store/changed-on-disk.ts';
-import {
-  type DocumentView,
-  lookupRefusal,
-  readerRefusal,
-  writeDocument,
-} from '../documents/document-answer.ts';
+import { type DocumentView, lookupRefusal, readerRefusal, writeDocument } from '../documents/document-answer.ts';
 import {
   multipartType,
   newBoundary,
@@ -89,12 +84,10 @@ function parseWanted(exchange: Exchange, item: unknown): Wanted {
   const revision = short(member(object, 'rev'));
   const since = member(object, 'atts_since');
   if (typeof id !== 'string') throw failure('bad_request', 'Each of `docs` needs an `id`, a string.');
-  if (revision !== undefined && typeof revision !== 'string')
-    throw failure('bad_request', '`rev` must be a string.');
+  if (revision !== undefined && typeof revision !== 'string') throw failure('bad_request', '`rev` must be a string.');
   const view = documentView(exchange.query, undefined);
   if (!Array.isArray(since)) return { id, revision, view };
-  if (since.length > limits.clusterRevisionsMax)
-    throw failure('bad_request', '`atts_since` has too many items.');
+  if (since.length > limits.clusterRevisionsMax) throw failure('bad_request', '`atts_since` has too many items.');
   const known = since
     .map((text) => (typeof text === 'string' ? parseRevision(text) : undefined))
     .filter((rev) => rev !== undefined);
@@ -124,8 +117,7 @@ async function* lookedUp(reading: Reading, wanted: readonly Wanted[]): AsyncGene
     moment = undefined;
     const missing = namedAndMissing(group);
     await fetchMissing(reading.exchange, reading.database, missing);
-    for (const row of group)
-      yield missing.has(row.wanted.id) ? { ...row, found: findAgain(reading, row.wanted) } : row;
+    for (const row of group) yield missing.has(row.wanted.id) ? { ...row, found: findAgain(reading, row.wanted) } : row;
     group = [];
     bytes = 0;
   }
@@ -175,9 +167,7 @@ function findAgain(reading: Reading, wanted: Wanted): Found {
   if (!isEnd || found.kind === 'refused' || !isMissing(found)) return found;
   const [best] = reading.database.openRevisions(wanted.id, 'all');
   const winner = best?.kind === 'found' ? best.document.revision : revision;
-  return generationOf(winner) > generationOf(revision)
-    ? find(reading, { ...wanted, revision: winner })
-    : found;
+  return generationOf(winner) > generationOf(revision) ? find(reading, { ...wanted, revision: winner }) : found;
 }
 
 function lookUp(reading: Reading, wanted: Wanted): Found {
@@ -204,8 +194,7 @@ async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<vo
     answer.text(`${separator}{"id":${JSON.stringify(item.id)},"docs":[`);
     separator = ',\n';
     const revisions = found.kind === 'revisions' ? found.revisions : [];
-    if (revisions.length === 0)
-      answer.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
+    if (revisions.length === 0) answer.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
     for (const [place, revision] of revisions.entries()) {
       if (place > 0) answer.text(',');
       const pending = writeItem(reading, answer, { wanted: item, revision });
@@ -242,11 +231,7 @@ function writeItem(
 }
 
 /** Parts always carry the contents of attachments, whatever the request says, as with `open_revs`. */
-async function sendParts(
-  reading: Reading,
-  wanted: readonly Wanted[],
-  kind: 'mixed' | 'related',
-): Promise<void> {
+async function sendParts(reading: Reading, wanted: readonly Wanted[], kind: 'mixed' | 'related'): Promise<void> {
   const { database, exchange } = reading;
   const boundary = newBoundary();
   const answer = startStream(exchange, { contentType: multipartType(kind, boundary) });
@@ -256,8 +241,7 @@ async function sendParts(
     const revisions = found.kind === 'revisions' ? found.revisions : [];
     if (found.kind === 'refused') writeErrorPart(parts, errorBody(item, found.error));
     for (const revision of revisions) {
-      const refusal =
-        revision.kind === 'found' ? readerRefusal(exchange, database, revision.document) : missing();
+      const refusal = revision.kind === 'found' ? readerRefusal(exchange, database, revision.document) : missing();
       if (refusal !== undefined) writeErrorPart(parts, errorBody(item, refusal));
       else await writeRevisionPart({ exchange, database, parts }, revision, { ...item.view, content: 'all' });
       if (answer.isFull) await answer.flush();

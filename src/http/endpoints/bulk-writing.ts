@@ -88,9 +88,7 @@ async function writeAll(exchange: Exchange, database: Database, body: JsonObject
     if (turn !== undefined) await turn;
   }
   if (newEdits && member(body, 'all_or_nothing') === true) {
-    return sendList(exchange, { status: 417, around: ['[', ']'] }, rows, (row) =>
-      JSON.stringify(notTogether(row)),
-    );
+    return sendList(exchange, { status: 417, around: ['[', ']'] }, rows, (row) => JSON.stringify(notTogether(row)));
   }
   const results = await writeRows(exchange, database, { rows, newEdits }, device);
   for (const result of results)
@@ -125,17 +123,14 @@ async function writeRows(
       };
       // Rows with a hook go one after the other: many passwords that are hashed at once would fill the queue, and some would be
       // refused.
-      if (isOfReader || row.kind !== 'document' || needsAdmission(exchange, database, row.incoming.id))
-        await work();
+      if (isOfReader || row.kind !== 'document' || needsAdmission(exchange, database, row.incoming.id)) await work();
       else if (row.incoming.parsed.attachments.length === 0) prepared[place] = ready(row);
       else await preparing.begin(attachedBytes(exchange, row), work);
       const turn = yieldIfDue(exchange.tenant);
       if (turn !== undefined) await turn;
     }
     await preparing.allDone();
-    return newEdits
-      ? await edit(exchange, database, prepared)
-      : await insert(exchange, database, prepared, device);
+    return newEdits ? await edit(exchange, database, prepared) : await insert(exchange, database, prepared, device);
   } catch (cause) {
     await preparing.allDone().catch(() => undefined);
     // `_local` documents are written before all others, so the request may have changed something already.
@@ -223,18 +218,13 @@ async function prepare(
     return { kind: 'ready', incoming, attachments };
   } catch (error) {
     // An error from 500 up is the node's fault, not the document's, and so ends the whole request. A full database is neither.
-    if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded'))
-      throw error;
+    if (!(error instanceof TercetError) || (error.status >= 500 && error.code !== 'quota_exceeded')) throw error;
     return { kind: 'settled', result: { kind: 'failed', id, error } };
   }
 }
 
 /** Results in the order of the request. */
-async function edit(
-  exchange: Exchange,
-  database: Database,
-  prepared: readonly Prepared[],
-): Promise<RowResult[]> {
+async function edit(exchange: Exchange, database: Database, prepared: readonly Prepared[]): Promise<RowResult[]> {
   const edits: DocumentEdit[] = [];
   for (const [place, row] of prepared.entries()) {
     if (row.kind !== 'ready') continue;

@@ -6,12 +6,7 @@ import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/mode
 import { failure } from '../../errors/errors.ts';
 import { yieldIfDue } from '../../runtime/time-slices.ts';
 import type { JsonObject } from '../../services/services.ts';
-import {
-  type DocumentView,
-  renderForReader,
-  stubsOnly,
-  writeDocument,
-} from '../documents/document-answer.ts';
+import { type DocumentView, renderForReader, stubsOnly, writeDocument } from '../documents/document-answer.ts';
 import { hasBody, readJsonObject } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { changesFilter, type Filtering } from '../feeds/changes-filter.ts';
@@ -146,11 +141,7 @@ function rowView(query: Query): Omit<RowView, 'shown'> {
   };
 }
 
-function wantedChanges(
-  query: Query,
-  filter: ChangesFilter | undefined,
-  view: RowView,
-): Omit<ChangesQuery, 'since'> {
+function wantedChanges(query: Query, filter: ChangesFilter | undefined, view: RowView): Omit<ChangesQuery, 'since'> {
   const style = query.get('style') ?? 'main_only';
   if (style !== 'main_only' && style !== 'all_docs') {
     throw failure('bad_request', 'Supported `style` values: main_only, all_docs');

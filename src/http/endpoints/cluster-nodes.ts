@@ -1,13 +1,7 @@
 /** `/_cluster/nodes`: lists the members of the group, and adds, promotes and removes them. */
 
 import { failure, TercetError } from '../../errors/errors.ts';
-import type {
-  AdmittedNode,
-  ClusterMember,
-  ClusterServices,
-  NewNode,
-  Services,
-} from '../../services/services.ts';
+import type { AdmittedNode, ClusterMember, ClusterServices, NewNode, Services } from '../../services/services.ts';
 import { hasBody, holdBody } from '../exchange/body.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { sendJson } from '../exchange/respond.ts';
@@ -142,11 +136,7 @@ function notCopied(name: string): string {
 }
 
 /** A leader does not remove itself: it hands over, and its successor answers the request. */
-async function onLeader(
-  exchange: Exchange,
-  cluster: ClusterServices,
-  change: () => Promise<void>,
-): Promise<void> {
+async function onLeader(exchange: Exchange, cluster: ClusterServices, change: () => Promise<void>): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     if ((await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
     try {

@@ -20,19 +20,12 @@ export async function showOverview(exchange: Exchange, watching: Watching): Prom
 export async function showTrace(exchange: Exchange): Promise<void> {
   const trace = await exchange.services.traces?.read(exchange.segments[2] ?? '');
   if (trace === undefined)
-    throw failure(
-      'not_found',
-      'No node in reach has begun this trace. A node keeps its last 100 for a minute.',
-    );
+    throw failure('not_found', 'No node in reach has begun this trace. A node keeps its last 100 for a minute.');
   sendJson(exchange, 200, trace);
 }
 
 export async function streamEvents(exchange: Exchange, { events, look }: Watching): Promise<void> {
-  const query = new Map([
-    ['heartbeat', String(heartbeatMsDefault)],
-    ...exchange.query,
-    ['feed', 'eventsource'],
-  ]);
+  const query = new Map([['heartbeat', String(heartbeatMsDefault)], ...exchange.query, ['feed', 'eventsource']]);
   const feed = startFeed(exchange, query);
   if (feed === undefined) return;
   let last = feed.since === 'now' ? events.after(undefined).at(-1)?.id : feed.since;

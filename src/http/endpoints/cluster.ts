@@ -33,11 +33,7 @@ export function showCluster(exchange: Exchange): void | Promise<void> {
 }
 
 /** @param limit the most databases whose ack policies are listed */
-export function shownCluster(
-  services: Services,
-  cluster: ClusterServices,
-  limit: number | undefined,
-): object {
+export function shownCluster(services: Services, cluster: ClusterServices, limit: number | undefined): object {
   const { name, region, storeHealth, version } = services.node;
   const policies = [...cluster.policies()];
   const health = storeHealth();
@@ -67,9 +63,7 @@ export function shownCluster(
     leader_choice: cluster.leaderChoice,
     follower_writes: cluster.followerWrites,
     read_lease: cluster.readLease,
-    acknowledgement: Object.fromEntries(
-      policies.slice(0, limit).map(([name, ack]) => [name, shownAckSettings(ack)]),
-    ),
+    acknowledgement: Object.fromEntries(policies.slice(0, limit).map(([name, ack]) => [name, shownAckSettings(ack)])),
     acknowledgement_total: policies.length,
     epochs: epochs.map((epoch) => ({
       term: epoch.term,
@@ -196,9 +190,7 @@ async function askNode(exchange: Exchange, name: string): Promise<void> {
   }
   // The request needs a body that can be held back until the other node asks for it.
   exchange.heldBody ??= Buffer.from('{}');
-  const forwarded = await forwarder
-    .forward(exchange, peer, { answerMsMax: promotionMsMax })
-    .catch(unanswered(name));
+  const forwarded = await forwarder.forward(exchange, peer, { answerMsMax: promotionMsMax }).catch(unanswered(name));
   if (forwarded.kind === 'not_taken') {
     throw failure('service_unavailable', `The node ${name} cannot be reached; nothing was changed.`);
   }

@@ -26,9 +26,7 @@ const writable: Readonly<Record<string, (value: string) => boolean>> = {
   'couchdb/users_db_security_editable': isSwitch,
   // Databases have no shards, so their number changes nothing.
   'couch_peruser/q': (value) => /^[1-9]\d*$/.test(value),
-  ...Object.fromEntries(
-    [...perUser].map(([place, { pattern }]) => [place, (value: string) => pattern.test(value)]),
-  ),
+  ...Object.fromEntries([...perUser].map(([place, { pattern }]) => [place, (value: string) => pattern.test(value)])),
   ...Object.fromEntries(Object.entries(corsValues).map(([name, isValue]) => [`cors/${name}`, isValue])),
 };
 
@@ -56,8 +54,7 @@ export async function changeConfiguration(exchange: Exchange, path: readonly str
   const { cluster } = exchange.services;
   const place = `${currentName(section)}/${name}`;
   if (section !== 'admins') refuseUnwritable(exchange, place);
-  if (cluster !== undefined && (await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered')
-    return;
+  if (cluster !== undefined && (await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
   const value = exchange.method === 'DELETE' ? undefined : textOf(await readJson(exchange));
   const shown = configuration(exchange)[currentName(section)] ?? {};
   const before = Object.hasOwn(shown, name) ? shown[name] : '';
@@ -81,10 +78,7 @@ function check(place: string, value: string): void {
     throw error;
   }
   const rule = perUser.get(place)?.rule;
-  throw failure(
-    'bad_request',
-    `${place} cannot be ${JSON.stringify(value)}${rule ? `: write ${rule}` : ''}.`,
-  );
+  throw failure('bad_request', `${place} cannot be ${JSON.stringify(value)}${rule ? `: write ${rule}` : ''}.`);
 }
 
 /** @throws TercetError `forbidden` with the option that sets this value */
@@ -103,8 +97,7 @@ function refuseUnwritable({ services: { http, settings, userDatabases } }: Excha
   if (ofUsers !== undefined && userDatabases?.byOption.has(ofUsers.name) === true)
     throw failure('forbidden', `${ofUsers.flag} sets ${place}: change it there, or start the nodes without.`);
   if (http.isCorsByOption === true && place.includes('cors')) {
-    const reason =
-      '--cors-origins says which pages this node lets in: change it there, or start the node without.';
+    const reason = '--cors-origins says which pages this node lets in: change it there, or start the node without.';
     throw failure('forbidden', reason);
   }
 }
@@ -130,8 +123,7 @@ export function configuration(exchange: Exchange): Sections {
     couchdb: {
       max_attachment_size: String(limits.attachmentBytesMax),
       max_document_size: String(limits.documentBytesMax),
-      users_db_security_editable:
-        settings?.sections().get('couchdb')?.get('users_db_security_editable') ?? 'false',
+      users_db_security_editable: settings?.sections().get('couchdb')?.get('users_db_security_editable') ?? 'false',
       uuid: node.clusterUuid,
     },
     cors: {

@@ -70,8 +70,7 @@ function rowOf({ count: sideCount, id, sides }: ConflictRow) {
 export async function explainConflict(exchange: Exchange, database: Database, id: string): Promise<void> {
   requireDatabaseLevel(exchange, database, 'list');
   const found = await database.showConflict(id, exchange.tenant);
-  if (found === undefined)
-    throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
+  if (found === undefined) throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
   const { ancestor, mergedFrom, sides, winner } = found;
   const shown = {
     id,
@@ -146,8 +145,7 @@ export async function settleConflict(exchange: Exchange, database: Database): Pr
 function sidesIn(request: JsonObject): readonly Revision[] | undefined {
   const list = member(request, 'sides');
   if (list === undefined) return undefined;
-  if (!Array.isArray(list) || list.length === 0)
-    throw failure('bad_request', '`sides` must be a list of revisions.');
+  if (!Array.isArray(list) || list.length === 0) throw failure('bad_request', '`sides` must be a list of revisions.');
   return [...new Set(list.map(revisionIn))].toSorted((a, b) => compareRevisions(b, a));
 }
 
@@ -173,30 +171,17 @@ interface Content {
   readonly attachments: readonly AttachmentEdit[];
 }
 
-async function mergedContent(
-  exchange: Exchange,
-  database: Database,
-  id: string,
-  merged: JsonObject,
-): Promise<Content> {
+async function mergedContent(exchange: Exchange, database: Database, id: string, merged: JsonObject): Promise<Content> {
   const value = { ...merged, _id: id };
   const incoming = await admitted(exchange, database, { id, parsed: parseIncoming(exchange, value) }, value);
   return { incoming, attachments: await storeAttachments(exchange, database, incoming) };
 }
 
 /** @throws TercetError `not_found` if the body was compacted away */
-async function keptContent(
-  exchange: Exchange,
-  database: Database,
-  id: string,
-  kept: Revision,
-): Promise<Content> {
+async function keptContent(exchange: Exchange, database: Database, id: string, kept: Revision): Promise<Content> {
   const found = database.read(id, { revision: kept });
   if (found.kind !== 'found')
-    throw failure(
-      'not_found',
-      `The content of ${kept} is not here: it is unknown, or a compaction has removed it.`,
-    );
+    throw failure('not_found', `The content of ${kept} is not here: it is unknown, or a compaction has removed it.`);
   const { attachments, body, deleted } = found.document;
   const parsed = { ...parseIncoming(exchange, { _id: id }), body, deleted };
   // A hook decides by the content of the document.

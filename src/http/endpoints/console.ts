@@ -30,8 +30,7 @@ export async function serveConsole(exchange: Exchange): Promise<void> {
   const names = isPage ? ['index.html'] : exchange.segments.slice(1);
   const path = join(directory, ...names);
   const type = typeOfExtension[extname(path)];
-  if (type === undefined || !names.every((name) => fileName.test(name)))
-    throw failure('not_found', 'missing');
+  if (type === undefined || !names.every((name) => fileName.test(name))) throw failure('not_found', 'missing');
   const compressed = acceptsGzip(exchange) ? await readIfPresent(`${path}.gz`) : undefined;
   const content = compressed ?? (await readIfPresent(path));
   if (content === undefined)
@@ -78,14 +77,7 @@ export function redirectToConsole(exchange: Exchange): void {
   // A proxy passes both `/db` and `/db/` on as `/`, and no relative address fits both.
   const ofRoot = prefix === undefined ? '' : `${prefix}/`;
   const root = length === 0 ? ofRoot : '../'.repeat(endsWithSlash(exchange) ? length : length - 1);
-  sendEmpty(exchange, 302, [
-    'Location',
-    `${root}_console/`,
-    'Cache-Control',
-    'no-store',
-    'Content-Length',
-    '0',
-  ]);
+  sendEmpty(exchange, 302, ['Location', `${root}_console/`, 'Cache-Control', 'no-store', 'Content-Length', '0']);
 }
 
 function endsWithSlash({ request }: Exchange): boolean {

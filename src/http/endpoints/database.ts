@@ -45,8 +45,7 @@ export async function createDatabase(exchange: Exchange): Promise<void> {
   if (cluster !== undefined) {
     if ((await goToLeader(exchange, cluster)) === 'answered') return;
     // An admin's app names no strategy, and gets a database as everybody does. A restore names one.
-    const isOwn =
-      parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
+    const isOwn = parameters.read('strategy') === undefined && sharing?.isMadeBy(name, exchange.principal) === true;
     if (isOwn && sharing.mayBeShared(name)) return createFromTemplate(exchange, name);
     await cluster.createDatabase(name, wanted);
   } else if (isPulled(wanted)) await databases.create(name);
@@ -129,10 +128,7 @@ function nodesOf({ services }: Exchange): number {
 }
 
 function notOffered(strategy: string): TercetError {
-  return failure(
-    'not_implemented',
-    `The ${strategy} strategy is not offered here; databases are multi-leader.`,
-  );
+  return failure('not_implemented', `The ${strategy} strategy is not offered here; databases are multi-leader.`);
 }
 
 export async function deleteDatabase(exchange: Exchange): Promise<void> {
@@ -245,10 +241,7 @@ async function changeReplication(exchange: Exchange, database: Database, body: J
   if (choice.strategy !== present.strategy || choice.settings?.n !== present.settings?.n)
     return beginSwitch(exchange, database, { to: choice, resolver: resolver ?? 'keep', isDryRun });
   if (isDryRun)
-    throw failure(
-      'bad_request',
-      '`dry_run` is for another strategy or another `n`; other settings change at once.',
-    );
+    throw failure('bad_request', '`dry_run` is for another strategy or another `n`; other settings change at once.');
   if (cluster?.isInCatalog(name) === true && hasSettings(choice)) {
     await cluster.setReplication(name, choice);
   }
@@ -259,8 +252,7 @@ async function changeReplication(exchange: Exchange, database: Database, body: J
 /** A switch that names no rule for conflicts, and no preset, keeps the present rule if it can. */
 function withInheritedRule(wanted: JsonObject, present: ReplicationChoice, database: Database): JsonObject {
   const strategy = strategyNames.find((known) => known === member(wanted, 'strategy'));
-  if (strategy === undefined || strategy === present.strategy || member(wanted, 'preset') !== undefined)
-    return wanted;
+  if (strategy === undefined || strategy === present.strategy || member(wanted, 'preset') !== undefined) return wanted;
   const resolver = inheritedResolver(present.settings?.resolver ?? database.resolver(), strategy);
   return resolver === undefined ? wanted : { resolver, ...wanted };
 }
@@ -293,8 +285,7 @@ async function replaceOwner(exchange: Exchange, { name, present, wanted }: Owner
 /** The one node that the list names in addition to all present owners. Undefined: the list is not of that form. */
 function ownerMore(owners: readonly string[], wanted: JsonObject): string | undefined {
   const list = member(wanted, 'owners');
-  if (!Array.isArray(list) || list.length !== owners.length + 1 || Object.keys(wanted).length > 1)
-    return undefined;
+  if (!Array.isArray(list) || list.length !== owners.length + 1 || Object.keys(wanted).length > 1) return undefined;
   const others = list.filter((node) => !owners.includes(node));
   return others.length === 1 && typeof others[0] === 'string' ? others[0] : undefined;
 }

@@ -37,19 +37,14 @@ const documentType = 'application/json';
 /** Larger bodies are sent from the buffer into which they were read, without a copy. */
 const largeBytes = 65_536;
 
-export function readDocument(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): void | Promise<void> {
+export function readDocument(exchange: Exchange, database: Database, target: DocumentTarget): void | Promise<void> {
   const { query } = exchange;
   // A local document has no revisions to list, and no document has such an id.
   if (target.id.startsWith('_local/') && !query.has('open_revs')) {
     return readLocalDocument(exchange, database, target);
   }
   const reader = exchange.terms.documents ?? database;
-  if (query.size === 0)
-    return sendDocument(exchange, database, foundDocument(reader, target.id, noOptions), true);
+  if (query.size === 0) return sendDocument(exchange, database, foundDocument(reader, target.id, noOptions), true);
   if (query.has('open_revs')) return readOpenRevisions(exchange, database, target.id);
   if (flag(query, 'explain_conflicts')) return explainConflict(exchange, database, target.id);
   if (query.get('revisions') === 'graph') return showHistory(exchange, database, target.id);
@@ -68,12 +63,7 @@ function readView(exchange: Exchange, database: Database, target: DocumentTarget
   sendDocument(exchange, database, withoutHiddenPath(document, view), hasStableAnswer(query));
 }
 
-function sendDocument(
-  exchange: Exchange,
-  database: Database,
-  document: DocumentRevision,
-  isStable: boolean,
-): void {
+function sendDocument(exchange: Exchange, database: Database, document: DocumentRevision, isStable: boolean): void {
   const etag = `"${document.revision}"`;
   if (isStable && sendNotModified(exchange, etag)) return;
   const headers = isStable ? ['ETag', etag] : [];
@@ -88,9 +78,7 @@ function sendDocument(
 
 /** Whether the revision alone determines the answer. Otherwise the answer gets no entity tag. */
 function hasStableAnswer(query: Query): boolean {
-  return !['conflicts', 'deleted_conflicts', 'meta', 'revs_info', 'local_seq'].some((name) =>
-    query.has(name),
-  );
+  return !['conflicts', 'deleted_conflicts', 'meta', 'revs_info', 'local_seq'].some((name) => query.has(name));
 }
 
 function readOptions(query: Query, view: DocumentView): ReadOptions {
@@ -114,8 +102,7 @@ export function documentView(query: Query, attsSince: string | undefined): Docum
     return { content: flag(query, 'attachments') ? 'all' : 'stubs', since: undefined, path };
   }
   const since = json(query, 'atts_since');
-  if (!Array.isArray(since))
-    throw failure('query_parse_error', '`atts_since` must be a JSON list of revisions');
+  if (!Array.isArray(since)) throw failure('query_parse_error', '`atts_since` must be a JSON list of revisions');
   return { content: 'all', since: since.map((revision) => revisionParameter(String(revision))), path };
 }
 
@@ -168,8 +155,7 @@ function wantedRevisions(query: Query): 'all' | readonly string[] {
   if (query.get('open_revs') === 'all') return 'all';
   const list = json(query, 'open_revs');
   if (list === 'all') return 'all';
-  if (!Array.isArray(list))
-    throw failure('bad_request', '`open_revs` must be `all` or a JSON list of revisions');
+  if (!Array.isArray(list)) throw failure('bad_request', '`open_revs` must be `all` or a JSON list of revisions');
   return list.map((revision) => revisionParameter(String(revision)));
 }
 

@@ -103,11 +103,7 @@ export async function postDocument(exchange: Exchange, database: Database): Prom
 async function create(exchange: Exchange, database: Database, value: JsonObject): Promise<void> {
   const named = Object.hasOwn(value, '_id') ? value._id : undefined;
   if (typeof named === 'string' && named.startsWith('_local/')) {
-    const rev = await applyLocal(
-      exchange,
-      database,
-      parseLocal(exchange, value, await longBody(exchange, value)),
-    );
+    const rev = await applyLocal(exchange, database, parseLocal(exchange, value, await longBody(exchange, value)));
     sendJson(exchange, 201, { ok: true, id: named, rev });
     return;
   }
@@ -186,11 +182,7 @@ function withRevision(incoming: IncomingDocument, base: Revision | undefined): I
   return { id: incoming.id, parsed: { ...incoming.parsed, revision: base ?? incoming.parsed.revision } };
 }
 
-export async function deleteDocument(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): Promise<void> {
+export async function deleteDocument(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   const { id } = target;
   if (id.startsWith('_local/')) return deleteLocalDocument(exchange, database, target);
   const base = baseRevision(exchange, undefined);
@@ -211,12 +203,7 @@ export async function deleteDocument(
  * Refuses to delete a tombstone, since otherwise each repeated deletion would add a revision. A repetition with an idempotency
  * key passes: the edit finds its own revision. @throws TercetError `not_found`
  */
-async function requireAlive(
-  exchange: Exchange,
-  database: Database,
-  id: string,
-  base: Revision,
-): Promise<void> {
+async function requireAlive(exchange: Exchange, database: Database, id: string, base: Revision): Promise<void> {
   if (idempotencyKeyOf(exchange) !== undefined || database.read(id).kind !== 'deleted') return;
   if (mayBeKnownElsewhere(database, id, base)) return;
   await database.readable(id);
@@ -224,11 +211,7 @@ async function requireAlive(
 }
 
 /** A deletion of a document that is missing or already deleted is answered with 404, not 409. */
-async function deletedRevision(
-  database: Database,
-  id: string,
-  outcome: EditOutcome | undefined,
-): Promise<Revision> {
+async function deletedRevision(database: Database, id: string, outcome: EditOutcome | undefined): Promise<Revision> {
   if (outcome?.kind === 'failed' && outcome.error.code === 'conflict') {
     await database.readable(id);
     const { kind } = database.read(id);
@@ -237,11 +220,7 @@ async function deletedRevision(
   return writtenRevision(outcome);
 }
 
-export async function copyDocument(
-  exchange: Exchange,
-  database: Database,
-  target: DocumentTarget,
-): Promise<void> {
+export async function copyDocument(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
   const destination = parseDestination(exchange.header('destination'));
   const named = exchange.query.get('rev');
   await database.readable(target.id);
@@ -279,8 +258,7 @@ interface Destination {
 
 /** `Destination: id?rev=1-a`, the id encoded as in a path, or plain text in UTF-8. */
 function parseDestination(raw: string | undefined): Destination {
-  if (raw === undefined || raw === '')
-    throw failure('bad_request', 'Destination header is mandatory for COPY.');
+  if (raw === undefined || raw === '') throw failure('bad_request', 'Destination header is mandatory for COPY.');
   const header = headerText(raw);
   if (/^https?:\/\//i.test(header)) throw failure('bad_request', 'Destination URL must be relative.');
   const question = header.indexOf('?');
@@ -309,9 +287,7 @@ export function sendWritten(
 }
 
 export function locationHeader({ name }: Database, id: string, attachment?: string): readonly string[] {
-  const path = id.startsWith('_design/')
-    ? `_design/${encodeURIComponent(id.slice(8))}`
-    : encodeURIComponent(id);
+  const path = id.startsWith('_design/') ? `_design/${encodeURIComponent(id.slice(8))}` : encodeURIComponent(id);
   const below = attachment === undefined ? '' : `/${encodeURIComponent(attachment)}`;
   const location = `/${encodeURIComponent(name)}/${path}${below}`;
   return location.length <= locationLengthMax ? ['Location', location] : [];

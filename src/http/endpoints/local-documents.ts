@@ -35,11 +35,7 @@ export interface LocalWrite {
   readonly body: Uint8Array;
 }
 
-export async function readLocalDocument(
-  exchange: Exchange,
-  database: Database,
-  { id }: DocumentTarget,
-): Promise<void> {
+export async function readLocalDocument(exchange: Exchange, database: Database, { id }: DocumentTarget): Promise<void> {
   requireLocalDocuments(exchange, database);
   const named = flag(exchange.query, 'latest') ? undefined : exchange.query.get('rev');
   if (named !== undefined && !revisionPattern.test(named)) throw failure('bad_request', 'Invalid rev format');
@@ -53,18 +49,11 @@ export async function readLocalDocument(
   sendBytes(exchange, 200, 'application/json', renderLocal(id, local), ['ETag', etag]);
 }
 
-export function renderLocal(
-  id: string,
-  local: { readonly revision: string; readonly body: Uint8Array },
-): Uint8Array {
+export function renderLocal(id: string, local: { readonly revision: string; readonly body: Uint8Array }): Uint8Array {
   return renderDocument({ id, revision: local.revision, deleted: false, body: local.body, attachments: [] });
 }
 
-export async function putLocalDocument(
-  exchange: Exchange,
-  database: Database,
-  { id }: DocumentTarget,
-): Promise<void> {
+export async function putLocalDocument(exchange: Exchange, database: Database, { id }: DocumentTarget): Promise<void> {
   requireLocalDocuments(exchange, database);
   const object = asObject(await readJson(exchange), 'Document must be a JSON object');
   const write = parseLocal(exchange, object, await longBody(exchange, object), id);
@@ -93,8 +82,7 @@ export function parseLocal(
 ): LocalWrite {
   const named = localRevision(member(object, '_rev'));
   // A local revision does not belong to a revision graph, so the parser of documents must not see it.
-  const { _rev, _revisions, _attachments, ...rest } =
-    madeBody === undefined ? object : specialMembers(object);
+  const { _rev, _revisions, _attachments, ...rest } = madeBody === undefined ? object : specialMembers(object);
   const parsed = parseIncoming(exchange, { ...rest, _id: id }, madeBody);
   return { id: parsed.id as string, named, deleted: parsed.deleted, body: parsed.body };
 }

@@ -16,8 +16,7 @@ export async function mayWrite(exchange: Exchange, database: Database): Promise<
   requireDeviceUser(exchange, member(body, 'user'));
   const parsed = parseIncoming(exchange, member(body, 'doc'), await longBody(exchange, member(body, 'doc')));
   const id = parsed.id ?? exchange.shared.newId();
-  if (isReader(exchange, database))
-    return sendJson(exchange, 200, { allowed: false, reason: onlyReads().reason });
+  if (isReader(exchange, database)) return sendJson(exchange, 200, { allowed: false, reason: onlyReads().reason });
   requireDocumentWrite(exchange, database, id);
   const read = database.read(id);
   const present = read.kind === 'found' ? read.document : undefined;

@@ -57,9 +57,7 @@ interface Sample {
 }
 
 function lines({ name, kind, help, samples }: Family): string[] {
-  const rows = samples.map(
-    ({ labels = {}, part = '', value }) => `tercet_${name}${part}${labelText(labels)} ${value}`,
-  );
+  const rows = samples.map(({ labels = {}, part = '', value }) => `tercet_${name}${part}${labelText(labels)} ${value}`);
   return [`# HELP tercet_${name} ${help}`, `# TYPE tercet_${name} ${kind}`, ...rows];
 }
 
@@ -102,9 +100,7 @@ function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
       yes(services.wholeness?.lack() !== undefined),
     ),
     gauge('damaged_values', 'Values that the disk changed, and that are lost here.', { value: lost }),
-    counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [
-      { value: mendedBytes },
-    ]),
+    counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [{ value: mendedBytes }]),
     gauge('databases', 'Databases of this node.', { value: databases.names().length }),
     gauge(
       'open_conflicts',
@@ -209,11 +205,7 @@ function ofReplications(figures: ReplicationFigures | undefined): Family[] {
     });
   return [
     gauge('replications', 'Replications of this node by state, links between nodes not counted.', ...states),
-    gauge(
-      'multi_leader_backlog',
-      'Changes of a peer that are not here yet.',
-      ...perLink(({ pending }) => pending),
-    ),
+    gauge('multi_leader_backlog', 'Changes of a peer that are not here yet.', ...perLink(({ pending }) => pending)),
     gauge(
       'multi_leader_lag_seconds',
       'Time since this node last had everything of a peer, or began to copy.',
@@ -313,9 +305,7 @@ async function ofShortfalls({ watching }: Services): Promise<Family[]> {
     gauge(
       'database_at_risk',
       '1 for the first few databases of each risk.',
-      ...shortfalls.flatMap(([risk, { names }]) =>
-        names.map((database) => ({ labels: { database, risk }, value: 1 })),
-      ),
+      ...shortfalls.flatMap(([risk, { names }]) => names.map((database) => ({ labels: { database, risk }, value: 1 }))),
     ),
   ].filter(({ samples }) => samples.length > 0);
 }
@@ -329,11 +319,7 @@ function ofLeaderless({ hints, hintsPending, phi, readRepairs, rounds }: Leaderl
   const peers = [...phi].map(([peer, value]) => ({ labels: { peer }, value }));
   const families = [
     gauge('hints_pending', 'Hints that are kept for an owner.', ...perOwner((tally) => tally.hints)),
-    gauge(
-      'hints_pending_bytes',
-      'Bytes of the hints that are kept for an owner.',
-      ...perOwner((tally) => tally.bytes),
-    ),
+    gauge('hints_pending_bytes', 'Bytes of the hints that are kept for an owner.', ...perOwner((tally) => tally.bytes)),
     counter('hints_total', 'Hints by their outcome.', byLabel('outcome', hints)),
     counter('read_repairs_total', 'Replicas that a read found stale.', [{ value: readRepairs }]),
     counter('anti_entropy_rounds_total', 'Comparisons of replicas.', byLabel('outcome', rounds)),

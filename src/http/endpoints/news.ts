@@ -71,8 +71,7 @@ export async function news(exchange: Exchange): Promise<void> {
     for (const name of names) if (mayRead(exchange, name) !== readable.has(name)) note(name);
   });
   const unreadable = names.length - readable.size;
-  if (unreadable > unreadableFreeMax)
-    stops.push(shared.answers.keep(exchange.request.socket, unreadable * nameBytes));
+  if (unreadable > unreadableFreeMax) stops.push(shared.answers.keep(exchange.request.socket, unreadable * nameBytes));
   feed.patience.addEventListener('abort', () => wake?.());
   try {
     feed.open();
@@ -118,11 +117,7 @@ async function readWish(
   // Anybody may send this request, so its body is small.
   const body = asObject(parseJson(await readBody(exchange, bodyBytesMax), 2));
   const names = member(body, 'databases');
-  if (
-    !Array.isArray(names) ||
-    names.length > databasesMax ||
-    !names.every((name) => typeof name === 'string')
-  )
+  if (!Array.isArray(names) || names.length > databasesMax || !names.every((name) => typeof name === 'string'))
     throw failure('bad_request', `\`databases\` must be a list of at most ${databasesMax} names.`);
   const positions = asObject(member(body, 'positions') ?? {}, '`positions` must be a JSON object.');
   return { names: [...new Set(names)], positions: (await hasLeaders(exchange)) ? positions : {} };

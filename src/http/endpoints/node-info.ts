@@ -71,9 +71,7 @@ function prometheus(exchange: Exchange): string {
     '# TYPE couchdb_httpd_requests_total counter',
     `couchdb_httpd_requests_total ${counters.requests}`,
     '# TYPE couchdb_httpd_request_methods counter',
-    ...[...counters.methods].map(
-      ([method, value]) => `couchdb_httpd_request_methods{method="${method}"} ${value}`,
-    ),
+    ...[...counters.methods].map(([method, value]) => `couchdb_httpd_request_methods{method="${method}"} ${value}`),
     '# TYPE couchdb_httpd_status_codes counter',
     ...[...counters.statuses].map(([code, value]) => `couchdb_httpd_status_codes{code="${code}"} ${value}`),
     '# TYPE couchdb_open_databases gauge',

@@ -52,8 +52,7 @@ function rowOf(
 /** A node stores nothing about the people of identity providers, so the admin names their roles. */
 function rolesInQuery({ query }: Exchange): readonly string[] | undefined {
   const roles = json(query, 'roles');
-  if (roles === undefined || (Array.isArray(roles) && roles.every((role) => typeof role === 'string')))
-    return roles;
+  if (roles === undefined || (Array.isArray(roles) && roles.every((role) => typeof role === 'string'))) return roles;
   throw failure('bad_request', '`roles` must be a JSON list of texts.');
 }
 

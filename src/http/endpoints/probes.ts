@@ -52,10 +52,7 @@ function providersOf({ services }: Exchange): object {
   const shown = services.access.providers?.().map(({ hasKeys, label, trouble }) => {
     if (!hasKeys) return [label, 'this node has no keys, and answers tokens with 503'];
     // Everybody may ask this, so only the log has the cause, with its addresses.
-    return [
-      label,
-      trouble === undefined ? 'ok' : 'the last fetch of the keys failed: this node uses older ones',
-    ];
+    return [label, trouble === undefined ? 'ok' : 'the last fetch of the keys failed: this node uses older ones'];
   });
   return shown === undefined ? {} : { providers: Object.fromEntries(shown) };
 }

@@ -32,8 +32,7 @@ export async function showQuarantine(exchange: Exchange, database: Database): Pr
   if (query.has('id') || query.has('rev')) return showQuarantined(exchange, part);
   const limit = Math.min(count(query, 'limit') ?? rowsDefault, rowsMax);
   const after = json(query, 'after');
-  const rows =
-    limit === 0 ? [] : await part.quarantine(limit, after === undefined ? undefined : pairOf(after));
+  const rows = limit === 0 ? [] : await part.quarantine(limit, after === undefined ? undefined : pairOf(after));
   sendJson(exchange, 200, { total: part.counts().quarantined, rows: rows.map(rowOf) });
 }
 
@@ -78,9 +77,7 @@ function acceptedRow({ id, revision }: NamedRevision, outcome: EditOutcome) {
 }
 
 function discardedRow({ id, revision }: NamedRevision, wasThere: boolean) {
-  return wasThere
-    ? { ok: true, id, rev: revision }
-    : { id, rev: revision, ...errorRow(failure('not_found')) };
+  return wasThere ? { ok: true, id, rev: revision } : { id, rev: revision, ...errorRow(failure('not_found')) };
 }
 
 function namedRevisions(request: JsonObject, name: 'accept' | 'discard'): NamedRevision[] {

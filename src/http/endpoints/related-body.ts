@@ -72,8 +72,7 @@ export async function readRelated<Admitted extends { readonly incoming: Incoming
         continue;
       }
       const input = takeFollowing(waiting, part);
-      if (input === undefined)
-        throw failure('bad_request', 'The multipart body has a part that no attachment names.');
+      if (input === undefined) throw failure('bad_request', 'The multipart body has a part that no attachment names.');
       const store = async (content: AsyncIterable<Uint8Array>) => {
         contents.set(input.name, await storePart(exchange, database, { part: { ...part, content }, input }));
       };

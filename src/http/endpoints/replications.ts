@@ -27,10 +27,7 @@ export async function activeTasks(exchange: Exchange): Promise<void> {
   ]);
 }
 
-function shownIndexer(
-  { changesDone, changesTotal, database, startedAtMs }: IndexerTask,
-  node: string,
-): object {
+function shownIndexer({ changesDone, changesTotal, database, startedAtMs }: IndexerTask, node: string): object {
   return {
     type: 'indexer',
     node,
@@ -68,8 +65,7 @@ export async function scheduler(exchange: Exchange): Promise<void> {
 /** `POST /_scheduler/trial`. A password that the other server refuses is in the body: status 401 would be about the sender. */
 export async function tryReplication(exchange: Exchange): Promise<void> {
   const { trial } = exchange.services.replications;
-  if (trial === undefined || exchange.segments.slice(1).join('/') !== 'trial')
-    throw failure('not_found', 'missing');
+  if (trial === undefined || exchange.segments.slice(1).join('/') !== 'trial') throw failure('not_found', 'missing');
   sendJson(exchange, 200, await trial(await readJsonObject(exchange)));
 }
 
@@ -82,8 +78,7 @@ async function listedJobs({ query, services }: Exchange): Promise<readonly objec
 
 function sendPage(exchange: Exchange, name: 'jobs' | 'docs', all: readonly object[]): void {
   const states = exchange.query.get('states')?.split(',');
-  const wanted =
-    states === undefined ? all : all.filter((row) => states.includes(String(memberOf(row, 'state'))));
+  const wanted = states === undefined ? all : all.filter((row) => states.includes(String(memberOf(row, 'state'))));
   const skip = count(exchange.query, 'skip') ?? 0;
   const page = wanted.slice(skip, skip + (count(exchange.query, 'limit') ?? listLengthDefault));
   sendJson(exchange, 200, { total_rows: wanted.length, offset: skip, [name]: page });

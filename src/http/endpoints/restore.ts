@@ -103,10 +103,7 @@ async function wholeBody(exchange: Exchange, database: Database, body: JsonObjec
 async function* joined(database: Database, pieces: readonly unknown[]): AsyncGenerator<Uint8Array> {
   for (const piece of pieces) {
     if (typeof piece !== 'string' || !/^[0-9a-f]{64}$/.test(piece) || !database.blobs.willBeNamed(piece))
-      throw failure(
-        'bad_request',
-        'A piece of the document is not on this node: send all requests to one node.',
-      );
+      throw failure('bad_request', 'A piece of the document is not on this node: send all requests to one node.');
     yield* database.readBlob(piece);
   }
 }
@@ -153,17 +150,13 @@ async function restoreAll(
   let isBegun = false;
   // A function may forbid the merge of a conflict, so it has to be in force before the sides arrive.
   for (const isDesign of [true, false]) {
-    const some = writes.filter(
-      (write): write is Write => write !== undefined && isDesignId(write.id) === isDesign,
-    );
+    const some = writes.filter((write): write is Write => write !== undefined && isDesignId(write.id) === isDesign);
     if (some.length === 0) continue;
     const outcomes = await writeAll(exchange, database, some).catch((cause: unknown) => {
       throw isBegun ? onceBegun(cause) : cause;
     });
     isBegun = true;
-    const errors = new Map(
-      outcomes.flatMap((each) => (each.kind === 'failed' ? [[each.id, each.error]] : [])),
-    );
+    const errors = new Map(outcomes.flatMap((each) => (each.kind === 'failed' ? [[each.id, each.error]] : [])));
     for (const [place, write] of writes.entries()) {
       const error = write && errors.get(write.id);
       if (error !== undefined) refused.push({ place, ...errorRow(error) });
@@ -173,11 +166,7 @@ async function restoreAll(
 }
 
 /** Writes a local document at once. The hooks of `_users` run for the others, because they settle what a former account has left. */
-async function take(
-  exchange: Exchange,
-  database: Database,
-  value: unknown,
-): Promise<IncomingDocument | undefined> {
+async function take(exchange: Exchange, database: Database, value: unknown): Promise<IncomingDocument | undefined> {
   const document = asObject(value, 'Document must be a JSON object');
   const id = member(document, '_id');
   if (typeof id === 'string' && id.startsWith('_local/')) {
@@ -209,11 +198,7 @@ function withOrigin(revision: ReplicatedRevision, value: unknown): ReplicatedRev
   return { ...revision, from: undefined, marks, parents, stamp };
 }
 
-function writeAll(
-  { writeOptions }: Exchange,
-  database: Database,
-  writes: readonly Write[],
-): Promise<EditOutcome[]> {
+function writeAll({ writeOptions }: Exchange, database: Database, writes: readonly Write[]): Promise<EditOutcome[]> {
   return writes.every((write) => 'path' in write)
     ? database.insert(writes, writeOptions)
     : database.edit(writes as readonly DocumentEdit[], writeOptions);

@@ -55,13 +55,7 @@ export function uuids(exchange: Exchange): void {
     'ETag',
     `"${exchange.shared.newId()}"`,
   ];
-  writeHead(exchange, 200, [
-    'Content-Type',
-    'application/json',
-    'Content-Length',
-    String(text.length),
-    ...uncached,
-  ]);
+  writeHead(exchange, 200, ['Content-Type', 'application/json', 'Content-Length', String(text.length), ...uncached]);
   exchange.response.end(text);
   exchange.shared.answers.watch(exchange.response);
 }
@@ -85,8 +79,7 @@ export async function setUpCluster(exchange: Exchange): Promise<void> {
   if (action === 'finish_cluster') return sendJson(exchange, 201, { ok: true });
   if (action === 'enable_single_node') {
     const [name, password] = [member(wanted, 'username'), member(wanted, 'password')];
-    if (typeof name !== 'string' || typeof password !== 'string')
-      return sendJson(exchange, 201, { ok: true });
+    if (typeof name !== 'string' || typeof password !== 'string') return sendJson(exchange, 201, { ok: true });
     const { access, cluster } = exchange.services;
     const settled = cluster && (await goToLeader(exchange, cluster, { policy: 'always' }));
     if (settled === 'answered') return;

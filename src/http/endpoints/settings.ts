@@ -83,10 +83,7 @@ function parseSecurity(object: JsonObject): SecurityObject {
     const added = addedGroups.find((name) => namesSomebody(member(object, name)));
     if (added !== undefined) {
       const advice = 'Give it members, for example {"roles": ["_admin"]}.';
-      throw failure(
-        'bad_request',
-        `This has "${added}", but would open the database to everybody. ${advice}`,
-      );
+      throw failure('bad_request', `This has "${added}", but would open the database to everybody. ${advice}`);
     }
     refuseMisspelt(rest, ['members']);
     refuseMisspelt(security.members, ['names', 'roles']);

@@ -61,10 +61,7 @@ export async function invite(exchange: Exchange, database: Database): Promise<vo
   const body = await readWish(exchange, ['right', 'days', 'uses']);
   const days = member(body, 'days') ?? daysDefault;
   if (typeof days !== 'number' || days <= 0 || days > limits.sharedInvitationDaysMax)
-    throw failure(
-      'bad_request',
-      `\`days\` must be more than 0, and at most ${limits.sharedInvitationDaysMax}.`,
-    );
+    throw failure('bad_request', `\`days\` must be more than 0, and at most ${limits.sharedInvitationDaysMax}.`);
   const uses = wholeNumber(objectParameters(body), 'uses', { max: limits.sharedPeopleMax }) ?? 1;
   const wish = { id, right: rightIn(body, givenRights), days, uses };
   const invitation = await sharingOf(exchange).changes.invite(database.name, exchange.principal, wish);
@@ -116,10 +113,7 @@ export async function listShared(exchange: Exchange): Promise<void> {
   const { cluster } = exchange.services;
   const sharing = sharingOf(exchange);
   const name = personOf(exchange);
-  if (
-    cluster?.hasDocuments() === false &&
-    (await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered'
-  )
+  if (cluster?.hasDocuments() === false && (await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered')
     return;
   const isCaughtUp = await catchUp(exchange);
   // A restore brings the templates last. They are read first, so that a list with a template has all its databases.

@@ -30,11 +30,7 @@ export function changedPromises(from: Guarantees, to: Guarantees, openConflicts:
       'A read may lack writes that another node has acknowledged, unless it is part of a session.',
     ],
     [isLed, 'conflicts_end', 'Of two edits of the same revision, the second one is refused with 409.'],
-    [
-      wasLed,
-      'conflicts_arise',
-      'Two edits of the same revision may both be accepted, and are then in conflict.',
-    ],
+    [wasLed, 'conflicts_arise', 'Two edits of the same revision may both be accepted, and are then in conflict.'],
     [
       openConflicts > 0 && to.rule === 'keep',
       'conflicts_stay',
@@ -42,11 +38,7 @@ export function changedPromises(from: Guarantees, to: Guarantees, openConflicts:
     ],
     [isLed, 'transactions_begin', 'Transactions become available.'],
     [wasLed, 'transactions_end', 'Transactions are refused.'],
-    [
-      from.rule !== to.rule,
-      'rule_changes',
-      `The rule for conflicts changes from ${from.rule} to ${to.rule}.`,
-    ],
+    [from.rule !== to.rule, 'rule_changes', `The rule for conflicts changes from ${from.rule} to ${to.rule}.`],
     [
       from.replicas !== to.replicas,
       'replicas_change',

@@ -47,11 +47,7 @@ async function dryRun(exchange: Exchange, database: Database, wish: SwitchWish):
       role === 'copies' ? [{ node, bytes, free_bytes: freeBytes }] : [],
     ),
     drops: nodes.flatMap(({ isDropped, node }) => (isDropped ? [node] : [])),
-    promises: changedPromises(
-      guaranteesOf(from, database.resolver()),
-      guaranteesOf(to, wish.resolver),
-      openConflicts,
-    ),
+    promises: changedPromises(guaranteesOf(from, database.resolver()), guaranteesOf(to, wish.resolver), openConflicts),
     hindrances: earlier === undefined ? shownHindrances(hindrances) : [earlier],
   };
 }
@@ -133,7 +129,6 @@ function stateOf(closed: number | undefined): 'closed' | 'copying' {
 }
 
 function switchesOf({ services: { switches } }: Exchange): SwitchServices {
-  if (switches === undefined)
-    throw failure('not_implemented', 'This node cannot switch the strategy of a database.');
+  if (switches === undefined) throw failure('not_implemented', 'This node cannot switch the strategy of a database.');
   return switches;
 }

@@ -57,9 +57,7 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
   const { start, ...opening } = await resume(exchange, database, member(body, 'position'), first);
   const tracesOf = ids.length > 0 ? await tracer(database) : undefined;
   const answer = new StreamedAnswer(exchange, { contentType: 'application/x-ndjson' });
-  const add = marking(answer, member(body, 'fine') === true, (since) =>
-    positionText(database, { ...start, since }),
-  );
+  const add = marking(answer, member(body, 'fine') === true, (since) => positionText(database, { ...start, since }));
   addLine(answer, {
     ...rulesOf(exchange, database),
     instance: instanceStartTime(exchange, database),
@@ -72,10 +70,7 @@ export async function sync(exchange: Exchange, database: Database): Promise<void
     add({ ...(isSent ? document : goneDocument(id)), ...tracesOf?.(document, isSent) }, start.since);
     if (answer.isFull) await answer.flush();
   }
-  const { end, since } = await sendChanges(
-    { add, answer, database, isWanted, tenant: exchange.tenant },
-    start,
-  );
+  const { end, since } = await sendChanges({ add, answer, database, isWanted, tenant: exchange.tenant }, start);
   const reached = end === 'all' ? { ...first, from: undefined, trail: start.trail } : start;
   addLine(answer, { position: positionText(database, { ...reached, since }), end });
   answer.end();
@@ -95,8 +90,7 @@ async function sendChanges({ add, answer, database, isWanted, tenant }: Sending,
       const document = database.readSynced(id, generations);
       if (await isWanted(document)) length = add(document, sequence);
       else if (Number.parseInt(sequence, 10) > unknownThrough) length = add(goneDocument(id), sequence);
-      if (++rows >= answerRowsMax || length >= answerLengthMax)
-        return { since: sequence, end: 'more' as const };
+      if (++rows >= answerRowsMax || length >= answerLengthMax) return { since: sequence, end: 'more' as const };
       if (answer.isFull) await answer.flush();
     }
     since = batch.lastSequence;
@@ -104,11 +98,7 @@ async function sendChanges({ add, answer, database, isWanted, tenant }: Sending,
   return { since, end: 'all' as const };
 }
 
-function marking(
-  answer: StreamedAnswer,
-  isFine: boolean,
-  positionAt: (since: string) => string,
-): Sending['add'] {
+function marking(answer: StreamedAnswer, isFine: boolean, positionAt: (since: string) => string): Sending['add'] {
   let [length, lengthAtMark] = [0, 0];
   return (document, since) => {
     length += addLine(answer, document);
@@ -147,7 +137,6 @@ function rulesOf({ services }: Exchange, database: Database): Pick<SyncOpening, 
 }
 
 function parseIds(ids: unknown): readonly string[] {
-  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string'))
-    return ids.map(short);
+  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string')) return ids.map(short);
   throw failure('bad_request', `\`ids\` must be a list of at most ${idsMax} ids.`);
 }

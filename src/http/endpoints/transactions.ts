@@ -54,10 +54,7 @@ async function transactionOf(exchange: Exchange, database: Database, body: JsonO
   // With a misspelt `reads`, the documents would be written without their condition.
   const stranger = namesInOrder(body).find((name) => name !== 'reads' && name !== 'docs');
   if (stranger !== undefined)
-    throw failure(
-      'bad_request',
-      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(short(stranger))}.`,
-    );
+    throw failure('bad_request', `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(short(stranger))}.`);
   const reads = parseReads(member(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
   for (const incoming of await admitAll(exchange, database, member(body, 'docs') ?? [])) {
@@ -83,11 +80,7 @@ function parseReads(value: unknown): Transaction['reads'] {
   );
 }
 
-async function admitAll(
-  exchange: Exchange,
-  database: Database,
-  values: unknown,
-): Promise<Iterable<IncomingDocument>> {
+async function admitAll(exchange: Exchange, database: Database, values: unknown): Promise<Iterable<IncomingDocument>> {
   if (!Array.isArray(values)) throw failure('bad_request', '`docs` parameter must be an array.');
   if (values.length > limits.transactionWritesMax)
     throw failure('too_large', `A transaction writes at most ${limits.transactionWritesMax} documents.`, {
@@ -102,11 +95,9 @@ async function admitAll(
     if (admitted.has(id)) throw failure('bad_request', `The transaction writes ${JSON.stringify(id)} twice.`);
     bytes += parsed.body.length;
     if (bytes > limits.transactionBytesMax)
-      throw failure(
-        'too_large',
-        `The documents of a transaction have at most ${limits.transactionBytesMax} bytes.`,
-        { limit: 'transactionBytesMax' },
-      );
+      throw failure('too_large', `The documents of a transaction have at most ${limits.transactionBytesMax} bytes.`, {
+        limit: 'transactionBytesMax',
+      });
     refuseHalfCharacters({ id, parsed });
     admitted.set(id, await admit(exchange, database, { id, parsed }, value));
     const pause = yieldIfDue(exchange.tenant);
@@ -118,10 +109,7 @@ async function admitAll(
 function requireOrdinary(id: string): void {
   checkDocumentId(id, limits.documentIdBytesMax);
   if (id.startsWith('_'))
-    throw failure(
-      'bad_request',
-      `A transaction takes no design or local documents, such as ${JSON.stringify(id)}.`,
-    );
+    throw failure('bad_request', `A transaction takes no design or local documents, such as ${JSON.stringify(id)}.`);
 }
 
 /** Two transactions with one key may have an edit in common. That edit must not make the second one look like a repetition. */

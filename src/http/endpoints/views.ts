@@ -27,8 +27,7 @@ const collatorVersions = ['1'];
 export async function queryView(exchange: Exchange, database: Database): Promise<void> {
   const { segments } = exchange;
   const [, , design = '', , name, ...rest] = segments;
-  if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries'))
-    throw failure('not_found', 'missing');
+  if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries')) throw failure('not_found', 'missing');
   const { definitions, views } = await designViews(database, design);
   const view = views.get(name);
   if (view === undefined) throw failure('not_found', 'missing_named_view');
@@ -37,8 +36,7 @@ export async function queryView(exchange: Exchange, database: Database): Promise
   const queries = isOne ? [await requestedQuery(exchange, 'view')] : await requestedQueries(exchange);
   const prepared: PreparedAnswer[] = [];
   try {
-    for (const query of queries)
-      prepared.push(await prepare(exchange, database, { view, query, design: definitions }));
+    for (const query of queries) prepared.push(await prepare(exchange, database, { view, query, design: definitions }));
     const answer = startStream(exchange);
     if (answer === undefined) return;
     if (!isOne) answer.text('{"results":[\n');
@@ -211,11 +209,7 @@ async function writeRows(
   }
 }
 
-async function writeWithDocuments(
-  writing: Writing,
-  page: readonly string[],
-  wanted: ViewQuery,
-): Promise<void> {
+async function writeWithDocuments(writing: Writing, page: readonly string[], wanted: ViewQuery): Promise<void> {
   const { answer } = writing;
   for (const [at, row] of page.entries()) {
     if (at > 0) answer.text(',\n');

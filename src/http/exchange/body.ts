@@ -65,9 +65,7 @@ function boundOf({ hasRight }: Exchange, bytesMax: number, tooLong = () => failu
 }
 
 export function hasBody(request: IncomingMessage): boolean {
-  return (
-    request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0
-  );
+  return request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0;
 }
 
 /** Whether the body may be too long to keep. */
@@ -82,21 +80,13 @@ export function isReadOnce({ heldBody, request }: Exchange): boolean {
 }
 
 /** The whole body, decompressed. @throws TercetError `too_large`, `request_timeout`, `bad_content_type`, `bad_request` */
-export async function readBody(
-  exchange: Exchange,
-  bytesMax: number,
-  tooLong?: () => TercetError,
-): Promise<Buffer> {
+export async function readBody(exchange: Exchange, bytesMax: number, tooLong?: () => TercetError): Promise<Buffer> {
   if (isGzip(exchange)) return gather(exchange, streamBody(exchange, bytesMax, tooLong), bytesMax, tooLong);
   return await holdBody(exchange, bytesMax, tooLong);
 }
 
 /** Reads the body without decompressing it, and keeps a small one for a later reader or for another node. @throws as readBody */
-export async function holdBody(
-  exchange: Exchange,
-  bytesMax: number,
-  tooLong?: () => TercetError,
-): Promise<Buffer> {
+export async function holdBody(exchange: Exchange, bytesMax: number, tooLong?: () => TercetError): Promise<Buffer> {
   const bound = boundOf(exchange, bytesMax, tooLong);
   startReading(exchange, bound);
   return exchange.heldBody ?? (await collectAndKeep(exchange, bound));
@@ -128,10 +118,7 @@ export async function gather(
 /** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its room. */
 export function arrivingShare(exchange: Exchange): Pick<BodyShare, 'complete' | 'holds'> {
   const { request, shared } = exchange;
-  const share = shared.bodyMemory.share(
-    (error) => shared.bodies.breakOff(request, error),
-    limitedTenant(exchange),
-  );
+  const share = shared.bodyMemory.share((error) => shared.bodies.breakOff(request, error), limitedTenant(exchange));
   // A compressed body may have arrived long ago, so that no sender is left to break off.
   const mustGoOn = (): void => {
     shared.bodies.mustBeWhole(request);
@@ -177,9 +164,7 @@ export function parseBody(
   const depthMax = Math.max(exchange.services.http.limits.jsonDepthMax + envelopeDepth, depthMin);
   if (bytes.length <= unweighedBytesMax) return parseJson(bytes, depthMax, contentType);
   // Nodes copy what one of them has acknowledged, so they do not refuse each other.
-  const admit = exchange.principal.isPeer
-    ? () => undefined
-    : admission(exchange, depthMin === documentsDepthMax);
+  const admit = exchange.principal.isPeer ? () => undefined : admission(exchange, depthMin === documentsDepthMax);
   return parseLongJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
 }
 
@@ -301,10 +286,7 @@ export function lingerThenCut({ request, services }: Exchange): void {
  * Gives up on senders that are slower than allowed. One timer serves all bodies, because a timer for each request would cost
  * more.
  */
-export function createBodyWatch(
-  clock: Clock,
-  { requestTimeMsMax }: HttpLimits,
-): BodyWatch & { close(): void } {
+export function createBodyWatch(clock: Clock, { requestTimeMsMax }: HttpLimits): BodyWatch & { close(): void } {
   const arrivals = new Set<BodyArrival>();
   const broken = new WeakMap<IncomingMessage, TercetError>();
   const ticker = new Ticker(clock, watchIntervalMs, () => {
@@ -312,8 +294,7 @@ export function createBodyWatch(
     for (const arrival of arrivals) {
       const elapsedMs = now - arrival.startedAtMs;
       const expectedBytes = (elapsedMs / 1_000) * paceBytesPerSecondMin;
-      if (elapsedMs > requestTimeMsMax && arrival.bytes < expectedBytes)
-        arrival.giveUp(failure('request_timeout'));
+      if (elapsedMs > requestTimeMsMax && arrival.bytes < expectedBytes) arrival.giveUp(failure('request_timeout'));
     }
     return arrivals.size > 0 ? 'again' : 'done';
   });
@@ -344,15 +325,9 @@ export function createBodyWatch(
  * Decompresses the content of an attachment piece by piece, and counts the memory for that.
  * @throws TercetError `bad_request`, `service_unavailable`
  */
-export async function* unpacked(
-  exchange: Exchange,
-  content: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Uint8Array> {
+export async function* unpacked(exchange: Exchange, content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const { bodies, bodyMemory } = exchange.shared;
-  const share = bodyMemory.share(
-    (error) => bodies.breakOff(exchange.request, error),
-    limitedTenant(exchange),
-  );
+  const share = bodyMemory.share((error) => bodies.breakOff(exchange.request, error), limitedTenant(exchange));
   // The contents of one request have to fit, however low the operator has set the limit.
   const bytes = Math.min(unpackingBytes, Math.floor(bodyMemory.tenantBytesMax / 16));
   const hold = () => {

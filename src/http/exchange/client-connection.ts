@@ -240,11 +240,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
   #nextPiece(): Buffer {
     const bytes = this.#unread;
     const isInBody = this.#isInBody;
-    const end = !isInBody
-      ? endOfHead(bytes)
-      : this.#bodyBytesLeft > 0
-        ? this.#bodyBytesLeft
-        : endOfChunks(bytes);
+    const end = !isInBody ? endOfHead(bytes) : this.#bodyBytesLeft > 0 ? this.#bodyBytesLeft : endOfChunks(bytes);
     const piece = end < bytes.length ? bytes.subarray(0, end) : bytes;
     this.#unread = end < bytes.length ? bytes.subarray(end) : noBytes;
     if (this.#unread.length === 0) this.#socket.resume();

@@ -78,8 +78,7 @@ export class Connections {
 
   /** Closes connections at once. */
   cut(which: 'idle' | 'all'): void {
-    for (const socket of this.#sockets.keys())
-      if (which === 'all' || socket.open === undefined) socket.destroy();
+    for (const socket of this.#sockets.keys()) if (which === 'all' || socket.open === undefined) socket.destroy();
   }
 
   /** Begins to stop. Resolves with the result of `handOver`. */
@@ -109,8 +108,7 @@ export class Connections {
     while (this.#sockets.size > 0 && this.#clock.monotonic() < deadline) {
       // A request that came late shows how long clients pause, and others may pause some times as long.
       const pauseMs = Math.min(4 * (this.#toldAtMs - closedAtMs), pauseMsMax);
-      const areClientsDone =
-        this.#clock.monotonic() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
+      const areClientsDone = this.#clock.monotonic() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
       for (const [socket, silence] of this.#sockets) {
         if (this.#silentLooks(socket, silence) >= silentLooksMin && areClientsDone) socket.destroySoon();
       }

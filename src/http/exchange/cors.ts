@@ -27,8 +27,7 @@ export function preflightHeaders(exchange: Exchange): readonly string[] | undefi
   const { cors } = exchange.services.http;
   const wanted = exchange.header('access-control-request-method');
   if (cors === undefined || wanted === undefined) return undefined;
-  if (allowedOrigin(cors, exchange.header('origin')) === undefined || !cors.methods.includes(wanted))
-    return undefined;
+  if (allowedOrigin(cors, exchange.header('origin')) === undefined || !cors.methods.includes(wanted)) return undefined;
   return [
     'Access-Control-Allow-Methods',
     cors.methods.join(', '),

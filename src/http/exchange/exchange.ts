@@ -59,10 +59,7 @@ export interface AnswerMark {
 }
 
 /** Marks a write: a success becomes 202 if too few replicas confirmed it in time. */
-export function writeMark(
-  receipts: readonly { readonly met: boolean }[],
-  headers: AnswerMark['headers'],
-): AnswerMark {
+export function writeMark(receipts: readonly { readonly met: boolean }[], headers: AnswerMark['headers']): AnswerMark {
   const isMet = () => receipts.every(({ met }) => met);
   return { headers, status: (status) => ((status === 200 || status === 201) && !isMet() ? 202 : status) };
 }

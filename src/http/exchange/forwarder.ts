@@ -22,12 +22,7 @@
  * checked the client's rights, so no large body of a stranger travels between nodes.
  */
 
-import {
-  type ClientRequest,
-  Agent as HttpAgent,
-  request as httpRequest,
-  type IncomingMessage,
-} from 'node:http';
+import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOf, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { switched } from '../../database/gate.ts';
@@ -92,10 +87,7 @@ export type Forwarded =
  * How long to wait. `always`: without a limit. `whileLeading`: until another node leads there. A time: the body is held back until
  * the other node asks for it.
  */
-export type Patience =
-  | 'always'
-  | { readonly whileLeading: LeaderServices }
-  | { readonly answerMsMax: number };
+export type Patience = 'always' | { readonly whileLeading: LeaderServices } | { readonly answerMsMax: number };
 
 export interface Forwarder {
   /**
@@ -351,8 +343,5 @@ function unreachable(to: Destination): TercetError {
 function brokenOff(to: Destination, outgoing: ClientRequest): TercetError {
   return outgoing.writableEnded
     ? failure('write_outcome_unknown', `${to.name} did not answer; the write may or may not have happened.`)
-    : failure(
-        'service_unavailable',
-        `${to.name} went away before it had the whole request; the write did not happen.`,
-      );
+    : failure('service_unavailable', `${to.name} went away before it had the whole request; the write did not happen.`);
 }

@@ -68,9 +68,7 @@ export class Grants {
   securityOf(name: string | undefined): SecurityObject | undefined {
     const { databases } = this.#context;
     // Unlike `security()`, this does not throw while the database is being replaced.
-    return name !== undefined && databases.has(name)
-      ? databases.get(name).applySettings().security
-      : undefined;
+    return name !== undefined && databases.has(name) ? databases.get(name).applySettings().security : undefined;
   }
 
   /** Compares the grant after changes of users, and of the `_security` of these databases, until it is released. */

@@ -36,10 +36,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   const { answerMark, position } = exchange.terms;
   const told = answerMark?.status?.(status) ?? status;
   countStatus(exchange.shared.counters, told);
-  countDuration(
-    exchange.shared.counters,
-    (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000,
-  );
+  countDuration(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
   const cors = corsHeaders(exchange);
   let all = cors === undefined ? headers : [...headers, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
@@ -47,8 +44,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
   if (exchange.trace !== undefined) all = exchange.trace.answer(told, all);
   const requestId = exchange.header('x-couch-request-id');
-  if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId))
-    all = [...all, 'X-Couch-Request-ID', requestId];
+  if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId)) all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
   if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(exchange));
   if (exchange.shared.connections.closesAfter(request, told === 503) || exchange.closesConnection)
@@ -56,12 +52,7 @@ export function writeHead(exchange: Exchange, status: number, headers: readonly 
   response.writeHead(told, all as string[]);
 }
 
-export function sendJson(
-  exchange: Exchange,
-  status: number,
-  value: unknown,
-  headers: Headers = noHeaders,
-): void {
+export function sendJson(exchange: Exchange, status: number, value: unknown, headers: Headers = noHeaders): void {
   const text = `${JSON.stringify(value)}\n`;
   // Most answers are ASCII, with one byte for each character.
   const isShort = text.length < gzipBytesMin;

@@ -43,10 +43,7 @@ export function startStream(exchange: Exchange, settings: StreamSettings = {}): 
 /** Sends items with commas between them, in time slices. */
 export async function sendList<Item>(
   exchange: Exchange,
-  {
-    around,
-    status = 200,
-  }: { readonly around: readonly [before: string, after: string]; readonly status?: number },
+  { around, status = 200 }: { readonly around: readonly [before: string, after: string]; readonly status?: number },
   items: readonly Item[],
   textOf: (item: Item) => string,
 ): Promise<void> {

@@ -26,9 +26,7 @@ const known = new WeakMap<SettingSections, CorsSettings | undefined>();
  * Written headers and methods are added to the defaults. If the settings cannot be read, no page is allowed: every answer needs
  * them, even the one that reports the error.
  */
-export function writtenCorsSettings(settings: {
-  readonly sections: () => SettingSections;
-}): CorsSettings | undefined {
+export function writtenCorsSettings(settings: { readonly sections: () => SettingSections }): CorsSettings | undefined {
   let sections: SettingSections;
   try {
     sections = settings.sections();

@@ -67,12 +67,7 @@ async function functionFilter(
     body: method === 'POST' ? JSON.stringify(body) : undefined,
     peer: incoming.socket.remoteAddress ?? '',
   });
-  return exchange.services.functions.filter(
-    database,
-    wish,
-    request,
-    principal.isAdmin ? undefined : exchange.tenant,
-  );
+  return exchange.services.functions.filter(database, wish, request, principal.isAdmin ? undefined : exchange.tenant);
 }
 
 /** Headers with CouchDB's capitals (`User-Agent`), without credentials: other users may have written the filter function. */

@@ -31,8 +31,7 @@ interface Timing {
 export function startFeed(exchange: Exchange, query: Query = exchange.query): Feed | undefined {
   const kind = feedKind(query.get('feed'));
   const timing = timingOf(query);
-  const since =
-    (kind === 'eventsource' ? exchange.header('last-event-id') : undefined) ?? query.get('last-event-id');
+  const since = (kind === 'eventsource' ? exchange.header('last-event-id') : undefined) ?? query.get('last-event-id');
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
   const answer = startStream(exchange, { contentType, live: kind !== 'normal' });
   if (answer === undefined) return undefined;
@@ -69,10 +68,7 @@ function timingOf(query: Query): Timing {
   }
   if (text === 'true') return { heartbeatMs: limits.changesHeartbeatMsDefault, timeoutMs };
   if (!/^-?\d+$/.test(text)) {
-    throw failure(
-      'bad_request',
-      'Invalid heartbeat value. Expecting a positive integer value (in milliseconds).',
-    );
+    throw failure('bad_request', 'Invalid heartbeat value. Expecting a positive integer value (in milliseconds).');
   }
   const heartbeat = Number(text);
   if (heartbeat <= 0) {

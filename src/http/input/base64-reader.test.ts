@@ -18,9 +18,7 @@ const plain = bytes.toString('base64');
 it.each([1, 2, 3, 4, 5, 61, 1_000])('reads pieces of %i characters, as encoders write them', (pieceBytes) => {
   const expected = bytes.toString('latin1');
   expect(read(plain, pieceBytes)).toBe(expected);
-  expect(read(plain.replaceAll('/', String.raw`\/`).replaceAll('+', String.raw`\u002b`), pieceBytes)).toBe(
-    expected,
-  );
+  expect(read(plain.replaceAll('/', String.raw`\/`).replaceAll('+', String.raw`\u002b`), pieceBytes)).toBe(expected);
   expect(read(plain.replace(/.{76}/g, String.raw`$&\r\n`), pieceBytes)).toBe(expected);
   expect(read('', pieceBytes)).toBe('');
 });

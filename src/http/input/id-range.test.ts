@@ -10,10 +10,7 @@ const nothing = { kind: 'nothing' };
 test.each([
   ['', up],
   ['startkey="a"&endkey="b"', { ...up, startKey: 'a', endKey: 'b' }],
-  [
-    'start_key="a"&end_key="b"&inclusive_end=false',
-    { ...up, startKey: 'a', endKey: 'b', inclusiveEnd: false },
-  ],
+  ['start_key="a"&end_key="b"&inclusive_end=false', { ...up, startKey: 'a', endKey: 'b', inclusiveEnd: false }],
   ['startkey="b"&descending=true', { ...down, startKey: 'b' }],
   ['key="a"', { ...up, startKey: 'a', endKey: 'a' }],
   ['key="a"&inclusive_end=false', { ...up, startKey: 'a', endKey: 'a', inclusiveEnd: false }],
@@ -42,10 +39,7 @@ test.each([
   ['startkey="a"&endkey="z"', { ...up, startKey: 'm', endKey: 'p', inclusiveEnd: false }],
   ['startkey="q"', nothing],
   ['endkey="a"', nothing],
-  [
-    'endkey="n"&descending=true&inclusive_end=false',
-    { ...down, startKey: 'p', endKey: 'n', inclusiveEnd: false },
-  ],
+  ['endkey="n"&descending=true&inclusive_end=false', { ...down, startKey: 'p', endKey: 'n', inclusiveEnd: false }],
   ['startkey="n"&descending=true', { ...down, startKey: 'n', endKey: 'm' }],
 ])('%s inside of a narrower list asks for %j', (query, expected) => {
   expect(narrowed(range(query), limit)).toEqual(expected);

@@ -37,9 +37,7 @@ export function idRange(query: Query): IdRange {
   // Null, a number, a list or an object never equals an id.
   if (query.has('key') && start === end && start.kind !== 'id') return { kind: 'nothing' };
   // A list that starts after its last id, or ends before its first, is empty.
-  const [behind, ahead] = descending
-    ? (['before_all', 'after_all'] as const)
-    : (['after_all', 'before_all'] as const);
+  const [behind, ahead] = descending ? (['before_all', 'after_all'] as const) : (['after_all', 'before_all'] as const);
   if (start.kind === behind || end.kind === ahead) return { kind: 'nothing' };
   return {
     kind: 'range',
@@ -51,10 +49,7 @@ export function idRange(query: Query): IdRange {
 }
 
 /** The part of a range that lies from `startKey` up to but not including `endKey`. */
-export function narrowed(
-  range: IdRange,
-  limit: { readonly startKey: string; readonly endKey: string },
-): IdRange {
+export function narrowed(range: IdRange, limit: { readonly startKey: string; readonly endKey: string }): IdRange {
   if (range.kind === 'nothing') return range;
   const { descending } = range;
   const low = descending ? range.endKey : range.startKey;
@@ -62,10 +57,7 @@ export function narrowed(
   const isInside = (id: string): boolean => id >= limit.startKey && id < limit.endKey;
   const startsBelow = low === undefined || low < limit.startKey;
   const endsAbove = high === undefined || high >= limit.endKey;
-  if (
-    (low !== undefined && !startsBelow && !isInside(low)) ||
-    (high !== undefined && !endsAbove && !isInside(high))
-  ) {
+  if ((low !== undefined && !startsBelow && !isInside(low)) || (high !== undefined && !endsAbove && !isInside(high))) {
     return { kind: 'nothing' };
   }
   const from = startsBelow ? limit.startKey : low;

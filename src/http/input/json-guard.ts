@@ -53,11 +53,7 @@ export async function parseLongJson(bytes: Buffer, rules: LongJsonRules): Promis
   }
 }
 
-function* utf8Parts(
-  bytes: Buffer,
-  encoding: string,
-  { admit }: LongJsonRules,
-): Generator<void, Buffer[], void> {
+function* utf8Parts(bytes: Buffer, encoding: string, { admit }: LongJsonRules): Generator<void, Buffer[], void> {
   const parts: Buffer[] = [];
   let length = 0;
   for (const text of decodeParts(encoding, bytes, partBytes)) {
@@ -112,7 +108,5 @@ export function shortBeside(body: JsonObject, long: readonly string[]): JsonObje
   const names = namesInOrder(body);
   if (names.length > parametersMax)
     throw failure('too_large', `The request has more than ${parametersMax} parameters.`);
-  return short(
-    Object.fromEntries(names.flatMap((name) => (long.includes(name) ? [] : [[name, body[name]]]))),
-  );
+  return short(Object.fromEntries(names.flatMap((name) => (long.includes(name) ? [] : [[name, body[name]]]))));
 }

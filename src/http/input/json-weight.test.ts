@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest';
 import { weighJson } from './json-weight.ts';
 
-const list = (count: number, item: (at: number) => string) =>
-  Array.from({ length: count }, (_, at) => item(at)).join();
+const list = (count: number, item: (at: number) => string) => Array.from({ length: count }, (_, at) => item(at)).join();
 
 /** The weight for each byte of the text. */
 function density(text: string): number {
@@ -10,10 +9,7 @@ function density(text: string): number {
 }
 
 it.each([
-  [
-    'ordinary documents',
-    list(2_000, (at) => `{${list(20, (field) => `"field${field}":"value ${at} ${field}"`)}}`),
-  ],
+  ['ordinary documents', list(2_000, (at) => `{${list(20, (field) => `"field${field}":"value ${at} ${field}"`)}}`)],
   ['histories', list(10, () => `{"_revisions":{"ids":[${list(1_000, () => `"${'a'.repeat(32)}"`)}]}}`)],
   ['brackets in a long string', `"${'{},\\"'.repeat(100_000)}"`],
 ])('%s weigh so little that the largest body of them fits a heap of 512 MB', (_, items) => {

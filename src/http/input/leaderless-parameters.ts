@@ -42,16 +42,10 @@ export interface LeaderlessBase {
 }
 
 /** Choosing another preset resets its values. @throws TercetError as `parameters.complaint` makes it */
-export function leaderlessSettings(
-  parameters: Parameters,
-  { nodes, present }: LeaderlessBase,
-): LeaderlessSettings {
+export function leaderlessSettings(parameters: Parameters, { nodes, present }: LeaderlessBase): LeaderlessSettings {
   const preset = oneOf(parameters, 'preset', presetNames) ?? present?.preset ?? presetDefault;
   const ways = present?.preset === preset ? present : presets[preset];
-  const n =
-    replicasOf(parameters, Math.max(nodes, present?.n ?? 0)) ??
-    present?.n ??
-    Math.min(replicasDefault, nodes);
+  const n = replicasOf(parameters, Math.max(nodes, present?.n ?? 0)) ?? present?.n ?? Math.min(replicasDefault, nodes);
   const nWanted = n === present?.n ? present.nWanted : wantedWith({ n, voters: nodes });
   const majority = majorityOf(n);
   // A majority stays one when `n` changes.

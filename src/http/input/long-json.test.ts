@@ -46,10 +46,7 @@ it.each([
   ['a fault in the middle', `{"docs":${lines.replace('"_id": "é7"', "'_id': 1")}}`],
   ['a fault behind it', `{"docs":${lines},\n new_edits: false}`],
   ['many members', `{${members}}`],
-  [
-    'members that come twice, around an array',
-    `{${members}, "__proto__":{"a":1}, "docs":${docs}, ${members},"é3":1}`,
-  ],
+  ['members that come twice, around an array', `{${members}, "__proto__":{"a":1}, "docs":${docs}, ${members},"é3":1}`],
   ['two commas between members', `{${members},,${members}}`],
   ['nothing behind the last member', `{${members},}`],
   ['a fault in a member far behind', `{${members},"a":[nope]}`],
@@ -61,10 +58,7 @@ it.each([
 it('reads in parts what it reads as a whole, wherever something is missing or too much', async () => {
   const text = `{"docs":${lines},"new_edits":false}`;
   const places = [...text.matchAll(/[[\]{},:"]/g)].map(({ index }) => index);
-  const change = fc.tuple(
-    fc.constantFrom(...places),
-    fc.constantFrom('', ',', '"', ']', '}', '[', '{', ' 1 '),
-  );
+  const change = fc.tuple(fc.constantFrom(...places), fc.constantFrom('', ',', '"', ']', '}', '[', '{', ' 1 '));
   await fc.assert(
     fc.asyncProperty(change, async ([at, put]) => {
       const bytes = Buffer.from(text.slice(0, at) + put + text.slice(at + 1));
@@ -111,9 +105,7 @@ it('reads and writes any nesting of long and short values in parts as it does at
     .tuple(fc.string({ unit: 'binary', minLength: 1 }), fc.constantFrom('', '"', '\\', '\u0001', '\ud83d'))
     .map((pieces) => pieces.join('').repeat(70_000).slice(0, 70_000));
   const wide = fc.nat(9).map((step) => {
-    return Object.fromEntries(
-      Array.from({ length: 9_000 }, (_, at) => [`${(at * 7_919) % 9_001}n`, at * step]),
-    );
+    return Object.fromEntries(Array.from({ length: 9_000 }, (_, at) => [`${(at * 7_919) % 9_001}n`, at * step]));
   });
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(

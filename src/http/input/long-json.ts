@@ -132,8 +132,7 @@ class LongText {
     inner.gathered ??= { items: [], members: {}, names: [] };
     const { items, members, names } = inner.gathered;
     if (isArray) {
-      for (const item of this.#parse(pieces) as unknown[])
-        if (item !== this.#filler) items.push(this.#unmarked(item));
+      for (const item of this.#parse(pieces) as unknown[]) if (item !== this.#filler) items.push(this.#unmarked(item));
     } else {
       // The parser keeps the order of attachments, and any long object may be that of the attachments.
       const wrapped = this.#parse([made(inner.start, '{"_attachments":'), ...pieces, made(at, '}')]);
@@ -194,10 +193,7 @@ class LongText {
 
   #parse(pieces: readonly Piece[]): unknown {
     if (pieces.reduce((sum, { bytes }) => sum + bytes.length, 0) > partBytesMax)
-      throw new JsonFault(
-        'limit',
-        `The JSON has more than ${partBytesMax} bytes without a comma or a string.`,
-      );
+      throw new JsonFault('limit', `The JSON has more than ${partBytesMax} bytes without a comma or a string.`);
     const place = (index: number) => `\0${byteOf(pieces, index) ?? this.#bytes.length}\0`;
     return readJsonText(Buffer.concat(pieces.map(({ bytes }) => bytes)), { ordered: '_attachments', place });
   }
@@ -223,8 +219,7 @@ export function endOfStringBefore(bytes: Uint8Array, from: number, until: number
 function endOfStringPart(bytes: Buffer, from: number): number {
   const until = Math.min(bytes.length, from + partBytes);
   let at = from;
-  while (at < until && bytes[at] !== quote)
-    at += bytes[at] !== backslash ? 1 : bytes[at + 1] === letterU ? 6 : 2;
+  while (at < until && bytes[at] !== quote) at += bytes[at] !== backslash ? 1 : bytes[at + 1] === letterU ? 6 : 2;
   for (let more = 0; more < 3 && isContinuation(bytes[at]); more += 1) at += 1;
   return Math.min(at, bytes.length);
 }

@@ -41,11 +41,7 @@ test.each([
   ['an empty part', '--b\r\n\r\n\r\n--b--', ['']],
   ['blanks after a boundary', '--b  \r\n\r\nx\r\n--b--', ['x']],
   ['no parts', '--b--', []],
-  [
-    'what looks like a boundary but is none',
-    '--b\r\n\r\n--c\r\n-b\r\n--\r\n\r\n--b--',
-    ['--c\r\n-b\r\n--\r\n'],
-  ],
+  ['what looks like a boundary but is none', '--b\r\n\r\n--c\r\n-b\r\n--\r\n\r\n--b--', ['--c\r\n-b\r\n--\r\n']],
 ])('%s is understood', async (_what, text, contents) => {
   expect((await read(text, 3)).map((part) => part.content)).toEqual(contents);
 });
@@ -72,14 +68,10 @@ test('any bytes in any chunks come back as they were sent', async () => {
   const contents = fc.array(fc.uint8Array({ maxLength: 60 }), { minLength: 1, maxLength: 4 });
   await fc.assert(
     fc.asyncProperty(contents, fc.integer({ min: 1, max: 40 }), async (parts, size) => {
-      const text = parts.map(
-        (part) => `--frontier\r\nA: b\r\n\r\n${Buffer.from(part).toString('latin1')}\r\n`,
-      );
+      const text = parts.map((part) => `--frontier\r\nA: b\r\n\r\n${Buffer.from(part).toString('latin1')}\r\n`);
       const body = Buffer.from(`${text.join('')}--frontier--\r\n`, 'latin1');
       const found = await read(body, size, 'frontier');
-      expect(found.map((part) => part.content)).toEqual(
-        parts.map((part) => Buffer.from(part).toString('latin1')),
-      );
+      expect(found.map((part) => part.content)).toEqual(parts.map((part) => Buffer.from(part).toString('latin1')));
     }),
     { numRuns: 200 },
   );

@@ -34,10 +34,7 @@ export function boundaryOf(contentType: string): string {
 }
 
 /** @throws TercetError `bad_request` for a body that is cut off or malformed */
-export async function* readMultipart(
-  source: AsyncIterable<Uint8Array>,
-  boundary: string,
-): AsyncGenerator<Part> {
+export async function* readMultipart(source: AsyncIterable<Uint8Array>, boundary: string): AsyncGenerator<Part> {
   const reader = new DelimitedReader(source, Buffer.from(`\r\n--${boundary}`));
   try {
     await reader.skipPreamble();
@@ -127,8 +124,7 @@ class DelimitedReader {
 
   async #more(): Promise<void> {
     const next = await this.#source.next();
-    if (next.done === true)
-      throw failure('bad_request', 'The multipart body ended before its last boundary.');
+    if (next.done === true) throw failure('bad_request', 'The multipart body ended before its last boundary.');
     const chunk = Buffer.from(next.value.buffer, next.value.byteOffset, next.value.byteLength);
     this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
   }

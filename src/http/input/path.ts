@@ -43,8 +43,7 @@ export function formatPath(segments: readonly string[]): string {
  * attachments may be empty.
  */
 function dropEmptyNames(segments: string[]): void {
-  for (const index of [0, 1])
-    while (segments.length > index && segments[index] === '') segments.splice(index, 1);
+  for (const index of [0, 1]) while (segments.length > index && segments[index] === '') segments.splice(index, 1);
 }
 
 /** Proxies may send the whole URL (`GET http://host/db`), and `OPTIONS` may ask for `*`. */

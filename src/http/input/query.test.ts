@@ -1,15 +1,6 @@
 import { expect, test } from 'vitest';
 import { TercetError } from '../../errors/errors.ts';
-import {
-  count,
-  decodePercent,
-  flag,
-  flagUnlessFalse,
-  json,
-  parseQuery,
-  queryOfBody,
-  queryWith,
-} from './query.ts';
+import { count, decodePercent, flag, flagUnlessFalse, json, parseQuery, queryOfBody, queryWith } from './query.ts';
 
 test.each([
   ['', []],
@@ -69,11 +60,7 @@ test('a body stands for the query it would be in a URL', () => {
   const body = { limit: 5, startkey: 'a', include_docs: true, style: 'all_docs', keys: ['x'], endkey: null };
   const query = queryWith(queryOfBody(body), parseQuery('limit=1&skip=2'));
   expect([count(query, 'limit'), count(query, 'skip'), flag(query, 'include_docs')]).toEqual([1, 2, true]);
-  expect([json(query, 'startkey'), json(query, 'keys'), query.get('style')]).toEqual([
-    'a',
-    ['x'],
-    'all_docs',
-  ]);
+  expect([json(query, 'startkey'), json(query, 'keys'), query.get('style')]).toEqual(['a', ['x'], 'all_docs']);
   expect(query.get('endkey')).toBe('null');
   expect(queryOfBody({ limit: null }).size).toBe(0);
 });

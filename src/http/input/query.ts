@@ -15,13 +15,7 @@ const emptyQuery: Query = new Map();
 export const boundNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
 
 /** Parameters whose value is JSON, so that a string is written with its quotes. */
-const jsonParameters: ReadonlySet<string> = new Set([
-  ...boundNames,
-  'keys',
-  'doc_ids',
-  'open_revs',
-  'atts_since',
-]);
+const jsonParameters: ReadonlySet<string> = new Set([...boundNames, 'keys', 'doc_ids', 'open_revs', 'atts_since']);
 
 /** @throws TercetError `bad_request` for broken percent-encoding */
 export function parseQuery(text: string): Query {

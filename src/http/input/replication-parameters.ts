@@ -26,10 +26,7 @@ export interface ChoiceBase {
 }
 
 /** @throws TercetError as `parameters.complaint` makes it */
-export function replicationChoice(
-  parameters: Parameters,
-  { nodes, standard, present }: ChoiceBase,
-): ReplicationChoice {
+export function replicationChoice(parameters: Parameters, { nodes, standard, present }: ChoiceBase): ReplicationChoice {
   const strategy = oneOf(parameters, 'strategy', strategyNames) ?? standard;
   switch (strategy) {
     case 'multi-leader':
@@ -89,9 +86,7 @@ export function mustBeOfStrategy(query: Query, { strategy }: ReplicationChoice):
 
 /** Refuses unknown settings, which may be misspelt. @throws TercetError `bad_request` */
 export function mustBeKnown(object: JsonObject, { strategy }: ReplicationChoice): void {
-  const extra = Object.keys(object).find(
-    (name) => name !== 'strategy' && !settingNames[strategy].includes(name),
-  );
+  const extra = Object.keys(object).find((name) => name !== 'strategy' && !settingNames[strategy].includes(name));
   if (extra !== undefined) {
     throw failure('bad_request', `A ${strategy} database has no setting ${JSON.stringify(extra)}.`);
   }

@@ -58,8 +58,7 @@ function groupLevelOf(query: Query): number | 'exact' {
   const level = count(query, 'group_level');
   const isGrouped = query.has('group') ? flag(query, 'group') : undefined;
   if (level === undefined) return isGrouped === true ? 'exact' : 0;
-  if (isGrouped === false && level > 0)
-    throw wrong("Can't specify group=false and group_level>0 at the same time");
+  if (isGrouped === false && level > 0) throw wrong("Can't specify group=false and group_level>0 at the same time");
   return level;
 }
 

@@ -60,8 +60,7 @@ async function missingSortIndex(database: string, { selector, wanted }: FindRequ
   const [fields] = await selector.missingIndexes(wanted.sort);
   const request = fields && creation(database, fields);
   const reason = 'No index exists for this sort, try indexing by the sort fields.';
-  const remedy =
-    request && ` Only an admin of the database or the server adds one. Create it with ${request}`;
+  const remedy = request && ` Only an admin of the database or the server adds one. Create it with ${request}`;
   return failure('no_usable_index', reason + (remedy ?? ''));
 }
 

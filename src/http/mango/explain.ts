@@ -28,9 +28,7 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
     selector,
     opts: {
       use_index:
-        useIndex === undefined
-          ? []
-          : [useIndex.design.slice('_design/'.length), useIndex.name].filter(Boolean),
+        useIndex === undefined ? [] : [useIndex.design.slice('_design/'.length), useIndex.name].filter(Boolean),
       bookmark: request.bookmarkText,
       limit: request.limit,
       skip: request.skip,
@@ -77,8 +75,7 @@ async function planOrNone(
 
 /** For a union this is its first index; `ranges` shows all of them. */
 function shownChoice(plan: Plan, indexes: readonly StoredIndex[]): object {
-  const chosen =
-    plan.kind === 'union' ? plan.scans[0]!.index : plan.kind === 'index' ? plan.index : undefined;
+  const chosen = plan.kind === 'union' ? plan.scans[0]!.index : plan.kind === 'index' ? plan.index : undefined;
   const stored = indexes.find((index) => isNamed(index, chosen));
   return stored === undefined ? shownDocuments : shownIndex(stored);
 }
@@ -144,9 +141,7 @@ function candidates(
     const hasLess = best !== undefined && (used < best.used || bounded < best.bounded);
     const hasMore = best !== undefined && index.fields.length > best.index.fields.length;
     const lost = hasLess ? 'less_overlap' : hasMore ? 'too_many_fields' : 'alphabetically_comes_after';
-    return [
-      { index: shownIndex(index), usable: true, reason: isExcluded(index) ? 'excluded_by_user' : lost },
-    ];
+    return [{ index: shownIndex(index), usable: true, reason: isExcluded(index) ? 'excluded_by_user' : lost }];
   });
   const isByIdAnyway = wanted.sort.every((field) => field === '_id');
   const documents = {
@@ -159,10 +154,8 @@ function candidates(
     return reason === undefined ? [] : [{ index: shownIndex(index), usable: false, reason }];
   });
   const isAllDocuments = plan?.kind === 'documents';
-  return [...others, ...(isAllDocuments ? [] : [documents]), ...unfit].map(
-    ({ index, reason, usable }, place) => ({
-      index,
-      analysis: { usable, reasons: [{ name: reason }], ranking: place + 1 },
-    }),
-  );
+  return [...others, ...(isAllDocuments ? [] : [documents]), ...unfit].map(({ index, reason, usable }, place) => ({
+    index,
+    analysis: { usable, reasons: [{ name: reason }], ranking: place + 1 },
+  }));
 }

@@ -111,8 +111,7 @@ function fieldsMember(body: JsonObject): readonly string[] | undefined {
 function indexName(value: unknown): IndexName | undefined {
   const isText = typeof value === 'string';
   const parts: unknown = isText ? value.replace(/^_design\//, '').split('/') : (value ?? []);
-  const isNamed =
-    Array.isArray(parts) && parts.length <= 2 && parts.every((part) => typeof part === 'string');
+  const isNamed = Array.isArray(parts) && parts.length <= 2 && parts.every((part) => typeof part === 'string');
   if (!isNamed) throw failure('invalid_index', `Invalid index name: ${shown(value)}`);
   const [design, name] = parts;
   return design === undefined ? undefined : { design: designId(design), name };

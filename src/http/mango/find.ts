@@ -29,9 +29,7 @@ export async function find(exchange: Exchange, database: Database): Promise<void
   const skipping = { left: request.skip };
   const finding = { exchange, database, request, counts, skipping };
   const { last, results } = await writeDocuments(answer, finding, plan);
-  answer.text(
-    `\n],\n"bookmark":${JSON.stringify(last === undefined ? request.bookmarkText : bookmarkText(last))}`,
-  );
+  answer.text(`\n],\n"bookmark":${JSON.stringify(last === undefined ? request.bookmarkText : bookmarkText(last))}`);
   if (request.executionStats) {
     const stats = {
       total_keys_examined: counts.keys,
@@ -42,11 +40,7 @@ export async function find(exchange: Exchange, database: Database): Promise<void
     };
     answer.text(`,\n"execution_stats":${JSON.stringify(stats)}`);
   }
-  const warning = warningsOf(
-    request,
-    plan,
-    (counts.documents + counts.quorumDocuments) / Math.max(1, results),
-  );
+  const warning = warningsOf(request, plan, (counts.documents + counts.quorumDocuments) / Math.max(1, results));
   if (warning !== '') answer.text(`,\n"warning":${JSON.stringify(warning)}`);
   if (missing.length > 0) answer.text(`,\n"missing_indexes":${JSON.stringify(missing)}`);
   answer.text('}\n');

@@ -135,9 +135,7 @@ async function* throughIndex(
   const isSkipped = await skippedByKey(finding, index.fields);
   for await (const { id, key } of rowsOf(opened, { ranges, descending: wanted.descending, after, first })) {
     counts.keys += 1;
-    yield (await isSkipped(id, key))
-      ? undefined
-      : await foundById(finding, id, { id, row: { design, name, key } });
+    yield (await isSkipped(id, key)) ? undefined : await foundById(finding, id, { id, row: { design, name, key } });
   }
 }
 
@@ -152,10 +150,7 @@ async function skippedByKey({ request: { selector }, skipping }: Finding, fields
 }
 
 /** Yields documents by id, in the same order as a read of all documents. */
-async function* throughUnion(
-  finding: Finding,
-  scans: readonly IndexScan[],
-): AsyncGenerator<FoundDocument | undefined> {
+async function* throughUnion(finding: Finding, scans: readonly IndexScan[]): AsyncGenerator<FoundDocument | undefined> {
   const { counts, request } = finding;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
@@ -207,10 +202,7 @@ interface RowsWanted {
   readonly first: number;
 }
 
-async function* rowsOf(
-  index: OpenIndex,
-  { after, descending, first, ranges }: RowsWanted,
-): AsyncGenerator<Row> {
+async function* rowsOf(index: OpenIndex, { after, descending, first, ranges }: RowsWanted): AsyncGenerator<Row> {
   const waiting = descending ? ranges.toReversed() : [...ranges];
   const begun: { readonly range: KeyRange; readonly rows: Promise<readonly Row[]> }[] = [];
   for (;;) {
@@ -247,11 +239,7 @@ async function readRows(
 
 // --- documents
 
-async function foundById(
-  finding: Finding,
-  id: string,
-  bookmark: Bookmark,
-): Promise<FoundDocument | undefined> {
+async function foundById(finding: Finding, id: string, bookmark: Bookmark): Promise<FoundDocument | undefined> {
   const { conflicts } = finding.request;
   const [row] = finding.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
   return row?.document === undefined ? undefined : found(finding, row.document, bookmark);

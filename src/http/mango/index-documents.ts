@@ -54,10 +54,7 @@ export async function indexesOf(database: Database): Promise<readonly StoredInde
   for await (const rows of database.allDocuments(range)) {
     for (const { id, revision } of rows) {
       const design = before?.designs.get(id);
-      now.set(
-        id,
-        design?.revision === revision ? design : knownDesign(revision, await readIndexes(database, id)),
-      );
+      now.set(id, design?.revision === revision ? design : knownDesign(revision, await readIndexes(database, id)));
     }
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
@@ -66,10 +63,7 @@ export async function indexesOf(database: Database): Promise<readonly StoredInde
 }
 
 /** The indexes for a request that looks at all of them in one step. @throws TercetError `forbidden` */
-export async function indexesFor(
-  { principal }: Exchange,
-  database: Database,
-): Promise<readonly StoredIndex[]> {
+export async function indexesFor({ principal }: Exchange, database: Database): Promise<readonly StoredIndex[]> {
   const indexes = await indexesOf(database);
   if (indexes.length <= limits.databaseIndexesMax || principal.isAdmin) return indexes;
   const reason = `The database has more than ${limits.databaseIndexesMax} indexes (databaseIndexesMax). Delete some.`;

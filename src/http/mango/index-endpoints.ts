@@ -64,8 +64,7 @@ async function createIndex(exchange: Exchange, database: Database): Promise<void
     throw failure('not_implemented', `Indexes of type "${type}" are not offered by this node yet.`);
   if (type !== 'json') throw failure('invalid_index', `Invalid type for index: ${type}`);
   const wish = await indexWish(exchange, definition);
-  if (member(body, 'partitioned') === true)
-    throw failure('bad_request', 'Databases have no partitions on this node.');
+  if (member(body, 'partitioned') === true) throw failure('bad_request', 'Databases have no partitions on this node.');
   numberMember(body, 'w', { byDefault: 2, min: 1 });
   const named = textMember(body, 'name');
   const digest = digestOf(named, wish);
@@ -80,8 +79,7 @@ async function createIndex(exchange: Exchange, database: Database): Promise<void
 
 /** @throws TercetError `invalid_index`, `invalid_sort_json`, … */
 async function indexWish({ tenant }: Exchange, index: unknown): Promise<IndexWish> {
-  if (!isJsonObject(index))
-    throw failure('invalid_index', `JSON indexes must be an object, not: ${shown(index)}`);
+  if (!isJsonObject(index)) throw failure('invalid_index', `JSON indexes must be an object, not: ${shown(index)}`);
   const spec = sortSpec(required(index, 'fields'));
   requireKnown(index, ['fields', 'partial_filter_selector']);
   for (const field of spec.fields) parseFieldPath(field);
@@ -123,8 +121,7 @@ export async function deleteIndex(exchange: Exchange, database: Database): Promi
     throw failure('not_found', 'missing');
   const id = designId(design);
   const indexes = await indexesWith(database, id);
-  if (!indexes.some((index) => index.design === id && index.name === name))
-    throw failure('not_found', 'missing');
+  if (!indexes.some((index) => index.design === id && index.name === name)) throw failure('not_found', 'missing');
   await changeViews(exchange, database, id, (views) => without(views, [name]));
   sendJson(exchange, 200, { ok: true });
 }
@@ -159,10 +156,7 @@ async function deleteDesigns(exchange: Exchange, database: Database): Promise<vo
   sendJson(exchange, 200, { success, fail });
 }
 
-function isSame(
-  { descending, fields, filter = {} }: StoredIndex,
-  { filter: other, spec }: IndexWish,
-): boolean {
+function isSame({ descending, fields, filter = {} }: StoredIndex, { filter: other, spec }: IndexWish): boolean {
   return textOf([fields, descending, filter]) === textOf([spec.fields, spec.descending, other]);
 }
 
@@ -212,9 +206,7 @@ async function changeOnce(
   const value = { ...(isEmpty ? { _deleted: true } : after), _id: id, ...revision };
   const incoming = await admit(exchange, database, { id, parsed: parseIncoming(exchange, value) }, value);
   await requireDesign(exchange, incoming);
-  const kept = isEmpty
-    ? []
-    : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
+  const kept = isEmpty ? [] : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
   const edit = documentEdit(exchange, incoming, document?.revision, kept);
   const [outcome] = await database.edit([edit], exchange.writeOptions);
   return outcome;

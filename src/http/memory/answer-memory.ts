@@ -65,9 +65,7 @@ export class AnswerMemory {
   constructor(settings: AnswerMemorySettings) {
     this.#settings = settings;
     this.#turns = new AnswerTurns(settings.tenantOf);
-    this.#ticker = new Ticker(settings.clock, Math.min(watchIntervalMs, settings.timeMsMax), () =>
-      this.#look(),
-    );
+    this.#ticker = new Ticker(settings.clock, Math.min(watchIntervalMs, settings.timeMsMax), () => this.#look());
   }
 
   close(): void {
@@ -110,8 +108,7 @@ export class AnswerMemory {
       target.write(piece);
       this.#turns.took(piece.length);
     }
-    if (target.writableNeedDrain)
-      await this.#holdUntil(drained(target, response), response, beside + bytesOf(pieces));
+    if (target.writableNeedDrain) await this.#holdUntil(drained(target, response), response, beside + bytesOf(pieces));
     this.#release(response);
   }
 

@@ -138,10 +138,7 @@ export async function orAtLeader(
  * database after one refusal. A lasting cause, such as a disk that takes no writes, is reported at once.
  * @throws TercetError at once for invalid parameters of a feed. The promise rejects only for trouble of the cluster.
  */
-export function readBarrier(
-  exchange: Exchange,
-  cluster: LeaderServices,
-): ReturnType<LeaderServices['readBarrier']> {
+export function readBarrier(exchange: Exchange, cluster: LeaderServices): ReturnType<LeaderServices['readBarrier']> {
   return withFeedPatience(exchange, cluster, () => cluster.readBarrier());
 }
 

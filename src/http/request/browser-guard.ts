@@ -80,8 +80,7 @@ export function tellOfLostCookie(exchange: Exchange): void {
 export function isBehindTls({ request }: Exchange): boolean {
   if (connectionOf(request).encrypted) return true;
   const { headers } = request;
-  const proto =
-    headers['x-forwarded-proto'] ?? /(?:^|[;,\s])proto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1];
+  const proto = headers['x-forwarded-proto'] ?? /(?:^|[;,\s])proto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1];
   return /^https\b/i.test(String(proto ?? ''));
 }
 

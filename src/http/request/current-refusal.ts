@@ -16,17 +16,14 @@ export function beforeRefusal(exchange: Exchange, name: string): Promise<unknown
   const { cluster, databases, sharing } = services;
   if (principal.isAdmin || principal.name === undefined || cluster === undefined) return undefined;
   // Settling catches up for an unknown database, and takes a change of rights to the leader.
-  if (!databases.has(name) || sharing?.mayBeShared(name) !== true || changesCatalog(exchange))
-    return undefined;
+  if (!databases.has(name) || sharing?.mayBeShared(name) !== true || changesCatalog(exchange)) return undefined;
   const isCreation = segments.length === 1 && exchange.method === 'PUT';
-  const writes =
-    segments[1] === '_may_write' || (accessOf(exchange) === 'write' && !writesLocalDocument(exchange));
+  const writes = segments[1] === '_may_write' || (accessOf(exchange) === 'write' && !writesLocalDocument(exchange));
   const right = rightOf(principal, databases.get(name).applySettings().security);
   if (isCreation || includes(right, writes ? 'write' : 'read')) return undefined;
   return readBarrier(exchange, cluster).catch((cause: unknown) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
-    const reason =
-      'This node cannot tell whether you have the right: no leader confirmed its rights. Try again.';
+    const reason = 'This node cannot tell whether you have the right: no leader confirmed its rights. Try again.';
     throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
   });
 }

@@ -45,17 +45,12 @@ export type DatabaseLevel =
   | 'server_admin';
 
 /** Endpoints that a reader may use with any method. `_bulk_docs` and live editing refuse each of his edits by themselves. */
-const forReaders: ReadonlySet<string | undefined> = new Set([
-  '_bulk_docs',
-  '_collaborate',
-  '_ensure_full_commit',
-]);
+const forReaders: ReadonlySet<string | undefined> = new Set(['_bulk_docs', '_collaborate', '_ensure_full_commit']);
 
 /** Identifies the user. Returns a promise only if that takes time. */
 export function authenticate(exchange: Exchange): Promise<Principal> | Principal {
   const { access } = exchange.services;
-  const editor =
-    exchange.takeOver && access.editorTokens.check(exchange.query.get('token') ?? '', exchange.segments);
+  const editor = exchange.takeOver && access.editorTokens.check(exchange.query.get('token') ?? '', exchange.segments);
   return editor ?? access.authenticate(credentialsOf(exchange));
 }
 
@@ -114,8 +109,7 @@ export function requireDatabaseLevel(exchange: Exchange, database: Database, lev
     requireDatabaseReader(principal, database.security());
   } else if (level === 'list') requireAdmin(principal);
   if (!isClosedByRestore(database.security())) return;
-  const reason =
-    'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
+  const reason = 'The database is being restored. If that was interrupted, an admin has to run "tercet restore" again.';
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }
 
@@ -136,10 +130,7 @@ export function admitToDatabase(
 
 /** Whether an admitted user may not write. A reader who is removed while his request runs stays one, and so gains nothing. */
 export function isReader(exchange: Exchange, database: Database): boolean {
-  return (
-    documentHooks(exchange, database) === undefined &&
-    !isDatabaseMember(exchange.principal, database.security())
-  );
+  return documentHooks(exchange, database) === undefined && !isDatabaseMember(exchange.principal, database.security());
 }
 
 /** PouchDB keeps a checkpoint in the database from which it pulls, so readers write local documents too. */
@@ -195,8 +186,7 @@ export function isSignUp({ method, principal, segments, services }: Exchange, da
       ? method === 'POST' && own === undefined
       : method === 'PUT' && id.startsWith(userIdPrefix) && id !== own;
   const security = database.security();
-  const isOpen =
-    services.access.signUpByOption ?? settingsOpenSignUp(services.settings?.sections(), security);
+  const isOpen = services.access.signUpByOption ?? settingsOpenSignUp(services.settings?.sections(), security);
   // During a restore a stranger could take the name of a user who is not back yet.
   return isCreation && isOpen && !isClosedByRestore(security);
 }

@@ -16,11 +16,7 @@ import type { Database } from '../../database/database.ts';
 import type { QuorumReceipt, QuorumWish } from '../../database/writing/writes.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Mark } from '../../replication/session-marks.ts';
-import type {
-  LeaderlessPlace,
-  LeaderlessServices,
-  QuorumReadAnswer,
-} from '../../services/leaderless-services.ts';
+import type { LeaderlessPlace, LeaderlessServices, QuorumReadAnswer } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import {
   type DatabaseAccess,
@@ -168,11 +164,7 @@ const noWish: QuorumWish = {};
 
 // --- writes
 
-function writeTerms(
-  { services }: Exchange,
-  { owners: all, settings }: LeaderlessPlace,
-  quorum: QuorumWish,
-): Terms {
+function writeTerms({ services }: Exchange, { owners: all, settings }: LeaderlessPlace, quorum: QuorumWish): Terms {
   const receipts: QuorumReceipt[] = [];
   return {
     writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
@@ -225,8 +217,7 @@ function settleRead(
     documents: answer.reader,
     shown: (database) => {
       // The document may have changed here while the others were asked.
-      if (answer.isAgreed && !database.feed.mayHaveChangedSince(id, placeBefore))
-        return [heldBy(answer.from)];
+      if (answer.isAgreed && !database.feed.mayHaveChangedSince(id, placeBefore)) return [heldBy(answer.from)];
       return marksOfJoin(database, answer, exchange.services.node.name);
     },
   }));
@@ -243,11 +234,7 @@ function heldBy(nodes: readonly string[]): Mark {
 }
 
 /** Whether every quorum that can answer this read has a node that holds the data of the mark. */
-function isMetByQuorum(
-  exchange: Exchange,
-  { place: { owners, settings }, wish }: Reading,
-  mark: Mark,
-): boolean {
+function isMetByQuorum(exchange: Exchange, { place: { owners, settings }, wish }: Reading, mark: Mark): boolean {
   const isByOwners =
     settings.quorum === 'strict' && documentId(exchange) !== undefined && !exchange.query.has('consistency');
   if (!isByOwners || mark.kind !== 'holders') return false;
@@ -291,8 +278,5 @@ async function passOn(
     if (forwarded.kind === 'answered') return 'answered';
     if (!isRepeatable) break;
   }
-  throw failure(
-    'service_unavailable',
-    `None of the database's replicas (${place.owners.join(', ')}) can be reached.`,
-  );
+  throw failure('service_unavailable', `None of the database's replicas (${place.owners.join(', ')}) can be reached.`);
 }

@@ -9,11 +9,7 @@ import { type DatabaseAccess, type Exchange, noTerms, type Terms } from '../exch
  * right before. Peers may still write their checkpoints.
  * @throws TercetError `removed_from_cluster`, `service_unavailable`
  */
-export function settleMultiLeader(
-  exchange: Exchange,
-  cluster: ClusterServices,
-  access: DatabaseAccess,
-): Terms {
+export function settleMultiLeader(exchange: Exchange, cluster: ClusterServices, access: DatabaseAccess): Terms {
   const { principal, segments, services } = exchange;
   if (principal.isPeer || segments[1] === '_local' || access !== 'write') return noTerms;
   const advice = cluster.removal();

@@ -14,7 +14,5 @@ export function fetchMissing(
 ): Promise<void> | undefined {
   // Nodes ask each other only for revisions that they have, not for those that they could fetch.
   if (roamingClients === undefined || principal.isPeer || named.size === 0) return undefined;
-  return database.revisionsDifference(named).size === 0
-    ? undefined
-    : roamingClients.fetchMissing(database, named);
+  return database.revisionsDifference(named).size === 0 ? undefined : roamingClients.fetchMissing(database, named);
 }

@@ -99,8 +99,7 @@ function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcom
   admitPrincipal(exchange, principal);
   requireDeviceUser(exchange, exchange.query.get('device_user'));
   const { request, segments, shared, tenant } = exchange;
-  const isUrgent =
-    principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
+  const isUrgent = principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
   if (!isUrgent && shared.shares.isOneTooMany(request.socket, tenant)) {
     exchange.closesConnection = true;
     throw tooManyConnections();
@@ -187,9 +186,7 @@ function inDatabase(routes: Routes, exchange: Exchange, name: string): Outcome {
       () => settleAndAnswer(routes, exchange, cluster),
       () => inDatabase(routes, exchange, name),
     );
-  return databases.replication(name).switching === undefined
-    ? attempt()
-    : duringSwitch(exchange, cluster, attempt);
+  return databases.replication(name).switching === undefined ? attempt() : duringSwitch(exchange, cluster, attempt);
 }
 
 function settleAndAnswer(routes: Routes, exchange: Exchange, cluster: ClusterServices): Outcome {
@@ -232,8 +229,7 @@ function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
   const database = exchange.services.databases.get(name);
   exchange.mustBeSettledFor(database);
   if (isSignUp(exchange, database)) return routes.signUp(exchange, database);
-  if (second === undefined)
-    return onDatabase(exchange, database, routes.database, routes.databaseName.keys());
+  if (second === undefined) return onDatabase(exchange, database, routes.database, routes.databaseName.keys());
   if (second.startsWith('_')) {
     const methods = routes.inDatabase.get(second);
     if (methods !== undefined) {

@@ -54,11 +54,7 @@ const loggedSettings: ReadonlySet<string> = new Set([
 /** Endpoints that change `_security` with every method that writes. */
 const ofSharing: ReadonlySet<string> = new Set(['_people', '_invitations', '_join']);
 
-type Step = (
-  exchange: Exchange,
-  cluster: ClusterServices,
-  access: DatabaseAccess,
-) => Settled | Promise<Settled>;
+type Step = (exchange: Exchange, cluster: ClusterServices, access: DatabaseAccess) => Settled | Promise<Settled>;
 
 const stepOf: Readonly<Record<StrategyName, Step>> = {
   'single-leader': settleSingleLeader,
@@ -68,11 +64,7 @@ const stepOf: Readonly<Record<StrategyName, Step>> = {
 };
 
 /** @throws TercetError at once, even though other errors reject the promise */
-export function settle(
-  exchange: Exchange,
-  cluster: ClusterServices,
-  name: string,
-): Settled | Promise<Settled> {
+export function settle(exchange: Exchange, cluster: ClusterServices, name: string): Settled | Promise<Settled> {
   // The handler reads the settings of a new database before it asks the leader.
   const isCreation = exchange.segments.length === 1 && exchange.method === 'PUT';
   if (isCreation) return noTerms;
@@ -90,10 +82,7 @@ async function settleUnknown(exchange: Exchange, cluster: ClusterServices, name:
   await readBarrier(exchange, cluster).catch((cause: unknown) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
     const advice = causeHere(exchange) ?? 'Try again.';
-    throw failure(
-      'no_leader',
-      `It cannot be told whether there is such a database: no leader confirmed it. ${advice}`,
-    );
+    throw failure('no_leader', `It cannot be told whether there is such a database: no leader confirmed it. ${advice}`);
   });
   return exchange.services.databases.has(name) ? settleKnown(exchange, cluster, name) : noTerms;
 }
@@ -142,8 +131,7 @@ async function settleOnceWhole(exchange: Exchange, cluster: ClusterServices, nam
   const { services, shared } = exchange;
   await withFeedPatience(exchange, cluster, async () => {
     // A node that is being stopped will not become whole. This error also ends the patience of a feed.
-    if (shared.connections.isLeaving)
-      throw failure('still_filling', 'This node is being stopped: ask another one.');
+    if (shared.connections.isLeaving) throw failure('still_filling', 'This node is being stopped: ask another one.');
     await services.wholeness?.admit(name, useOf(exchange));
   });
   return settle(exchange, cluster, name);

@@ -55,14 +55,11 @@ async function settleWrite(exchange: Exchange, cluster: LeaderServices): Promise
   const ack = ackWish(exchange.query);
   const wantsReceipt = flag(exchange.query, 'receipt');
   const { connections } = exchange.shared;
-  if (connections.isLeaving && !(await holdSmallBody(exchange)))
-    await connections.mayWriteLong(exchange.startedAtMs);
+  if (connections.isLeaving && !(await holdSmallBody(exchange))) await connections.mayWriteLong(exchange.startedAtMs);
   const deadline = exchange.services.clock.monotonic() + leaderWaitMs;
   const place = await cluster.leader(leaderWaitMs);
-  const isForwarded =
-    place.kind === 'there' && mayForwardEdit(exchange, cluster) && (await holdSmallBody(exchange));
-  const isKept =
-    place.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await holdSmallBody(exchange));
+  const isForwarded = place.kind === 'there' && mayForwardEdit(exchange, cluster) && (await holdSmallBody(exchange));
+  const isKept = place.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await holdSmallBody(exchange));
   const isRepeatable = isForwarded || isKept;
   const isElsewhere = !isRepeatable && place.kind !== 'here';
   if (isElsewhere && (await goToLeader(exchange, cluster, { deadline })) === 'answered') return 'answered';
@@ -155,10 +152,7 @@ function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => 
     case 'eventual':
       return (cluster) => Promise.resolve(`eventual${shownStaleness(cluster.stalenessMs())}`);
     default:
-      throw failure(
-        'query_parse_error',
-        '`consistency` must be one of linearizable, session, bounded, eventual.',
-      );
+      throw failure('query_parse_error', '`consistency` must be one of linearizable, session, bounded, eventual.');
   }
 }
 
@@ -194,10 +188,7 @@ async function reach(exchange: Exchange, cluster: LeaderServices, position: Grou
 /** A position of an earlier term may have been lost with its leader. That does not matter to a database that was created later. */
 function isBeforeCreation({ segments: [name = ''], services }: Exchange, { term }: GroupPosition): boolean {
   const { reference = 0 } = services.databases.replication(name);
-  return (
-    services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) ===
-    true
-  );
+  return services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) === true;
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */

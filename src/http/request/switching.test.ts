@@ -18,10 +18,7 @@ it('refuses a waiting write when the successor of its database cannot be opened'
   const answer = duringSwitch(exchange as never, {} as never, () => {}).catch((error: unknown) => error);
 
   vi.spyOn(databases, 'load').mockRejectedValue(failure('damaged_data'));
-  const exchanging = databases.exchange(
-    { placed: [], dropped: ['notes'], refusal: switched() },
-    async () => false,
-  );
+  const exchanging = databases.exchange({ placed: [], dropped: ['notes'], refusal: switched() }, async () => false);
   await expect(exchanging).rejects.toMatchObject({ code: 'damaged_data' });
   expect(await answer).toMatchObject({ status: 503 });
 });

@@ -21,8 +21,7 @@ const floodBytes = 4_000_000;
 /** A few reads of a socket. */
 const takenBytesMax = 500_000;
 const small = 'GET / HTTP/1.1\r\nHost: h\r\n\r\n';
-const upload = (bytes: number) =>
-  `PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
+const upload = (bytes: number) => `PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
 const many = (request: string) => request.repeat(floodBytes / request.length);
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-backpressure-'));
@@ -61,8 +60,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     });
     await once(listener.listen(0, '127.0.0.1'), 'listening');
     const address = { host: '127.0.0.1', port: (listener.address() as AddressInfo).port };
-    const client =
-      protocol === 'HTTPS' ? connectTls({ ...address, ca: readFileSync(authority.ca) }) : connect(address);
+    const client = protocol === 'HTTPS' ? connectTls({ ...address, ca: readFileSync(authority.ca) }) : connect(address);
     onTestFinished(async () => {
       client.destroy();
       await once(listener.close(), 'close');

@@ -99,9 +99,7 @@ export function notHttp(): TercetError {
 }
 
 function looksLikeRequest(packet: Buffer | undefined): boolean {
-  return (
-    packet !== undefined && /^[A-Z-]{1,32} \S+ HTTP\/1\.[01]\r?\n/.test(packet.toString('latin1', 0, 8_192))
-  );
+  return packet !== undefined && /^[A-Z-]{1,32} \S+ HTTP\/1\.[01]\r?\n/.test(packet.toString('latin1', 0, 8_192));
 }
 
 function rawAnswer(error: TercetError): string {

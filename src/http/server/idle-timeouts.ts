@@ -56,8 +56,7 @@ export class IdleTimeouts {
     for (const [connection, wait] of late) {
       if (!this.#waits.has(connection) || !this.#isLate(connection, wait, nowMs)) continue;
       this.#waits.delete(connection);
-      if (wait.state === 'head' && connection.writable)
-        endWith(this.#clock, connection, failure('request_timeout'));
+      if (wait.state === 'head' && connection.writable) endWith(this.#clock, connection, failure('request_timeout'));
       else connection.destroy();
     }
   }
@@ -66,8 +65,7 @@ export class IdleTimeouts {
     const { isInHead, latest, open } = connection;
     // The head of the first request is due at once.
     const state = open !== undefined ? 'answering' : isInHead || latest === undefined ? 'head' : 'idle';
-    if (state !== wait.state || latest !== wait.latest)
-      Object.assign(wait, { latest, state, sinceMs: nowMs });
+    if (state !== wait.state || latest !== wait.latest) Object.assign(wait, { latest, state, sinceMs: nowMs });
     if (state === 'answering') return false;
     return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : keepAliveMs + lateRequestMs);
   }

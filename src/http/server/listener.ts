@@ -67,12 +67,7 @@ function tlsAcceptor(
     onFirstByte(clock, socket, timeoutMs, (byte) => {
       if (byte === handshake) shakeHands(socket);
       else if (tls.isOptional) onReady(socket, socket);
-      else
-        endWith(
-          clock,
-          socket,
-          failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'),
-        );
+      else endWith(clock, socket, failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'));
     });
   };
 }

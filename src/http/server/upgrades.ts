@@ -13,10 +13,7 @@ const editorPath = /^\/[^/?]+\/_collaborate\//;
 export function upgradeOf(request: IncomingMessage): 'peer' | 'editor' | undefined {
   const { headers, method, url = '' } = request;
   const { upgrade } = headers;
-  if (upgrade === undefined || !/\bupgrade\b/i.test(headers.connection ?? '') || hasBody(request))
-    return undefined;
+  if (upgrade === undefined || !/\bupgrade\b/i.test(headers.connection ?? '') || hasBody(request)) return undefined;
   if (asksForPeerStream(upgrade)) return 'peer';
-  return method === 'GET' && upgrade.toLowerCase() === 'websocket' && editorPath.test(url)
-    ? 'editor'
-    : undefined;
+  return method === 'GET' && upgrade.toLowerCase() === 'websocket' && editorPath.test(url) ? 'editor' : undefined;
 }

@@ -67,8 +67,7 @@ async function readViews(database: Database, { body, id }: DocumentRevision): Pr
   for (const name of Object.keys(written)) {
     const view = objectIn(written, name);
     const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
-    const index =
-      language === indexLanguage ? await indexOfView(database, { design: id, name }, view) : undefined;
+    const index = language === indexLanguage ? await indexOfView(database, { design: id, name }, view) : undefined;
     if (index !== undefined) views.set(name, { definition: definitionOf(index), reduce });
     else if (name !== 'lib' && typeof view.map === 'string')
       views.set(name, {

@@ -49,8 +49,7 @@ export class BatchIndexing {
     requireRunning({ lastFailure, overLimit: known });
     // A document that is known to be over a limit is not mapped again, and has no rows.
     const others = documents.filter(
-      (document) =>
-        !known.some(({ id, revision }) => id === document.id && revision === revisionIn(document)),
+      (document) => !known.some(({ id, revision }) => id === document.id && revision === revisionIn(document)),
     );
     const overLimit = known.filter(({ id }) => !others.some((document) => document.id === id));
     const present = new Set(others.filter(({ text }) => text !== undefined));
@@ -103,9 +102,7 @@ function partsOf(documents: readonly IndexedDocument[]): readonly (readonly Inde
 /** A long key counts as a failure of its document. */
 function checked(mapped: Mapped): Mapped {
   if ('error' in mapped) return mapped;
-  return mapped.some(({ key }) => isLong(key))
-    ? { error: `it emits a key of more than ${keyBytesMax} bytes` }
-    : mapped;
+  return mapped.some(({ key }) => isLong(key)) ? { error: `it emits a key of more than ${keyBytesMax} bytes` } : mapped;
 }
 
 function isLong(key: unknown): boolean {

@@ -10,7 +10,6 @@ const manifest = createRequire(import.meta.url).resolve('tercet/package.json');
 
 export function readCollation(): CollationData {
   const file = join(dirname(manifest), 'dist', 'collation', 'root.json.gz');
-  if (!existsSync(file))
-    throw new Error(`The table of the sort order ${file} is missing: run "npm run build".`);
+  if (!existsSync(file)) throw new Error(`The table of the sort order ${file} is missing: run "npm run build".`);
   return JSON.parse(gunzipSync(readFileSync(file)).toString()) as CollationData;
 }

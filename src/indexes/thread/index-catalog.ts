@@ -44,9 +44,7 @@ export class IndexCatalog {
   }
 
   async keep({ database, definitions, nowMs, unusedMsMax }: IndexRequest<'keep'>): Promise<void> {
-    const kept = new Set(
-      definitions.map((definition) => catalogKey(database, definition).toString('latin1')),
-    );
+    const kept = new Set(definitions.map((definition) => catalogKey(database, definition).toString('latin1')));
     for (const [key, value] of await this.#entriesOf(database.number)) {
       const { number, unusedSinceMs } = entryIn(value);
       const isUsed = kept.has(key.toString('latin1'));
@@ -97,9 +95,7 @@ function catalogKey({ incarnation, number }: IndexedDatabase, definition: IndexD
  */
 function withEdition(definition: IndexDefinition | IndexReduce): object {
   const isSecond =
-    'source' in definition
-      ? supplementsFor(JSON.stringify(definition)).length > 0
-      : definition.filter !== undefined;
+    'source' in definition ? supplementsFor(JSON.stringify(definition)).length > 0 : definition.filter !== undefined;
   return isSecond ? { ...definition, edition: 2 } : definition;
 }
 

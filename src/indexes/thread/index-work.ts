@@ -137,9 +137,7 @@ export class IndexWork {
 
   async #openIndex(number: number, definition: IndexDefinition): Promise<Opened> {
     const mapper =
-      definition.kind === 'fields'
-        ? fieldMapper(definition)
-        : functionMapper(() => this.#compiled(definition));
+      definition.kind === 'fields' ? fieldMapper(definition) : functionMapper(() => this.#compiled(definition));
     const isRaw = definition.kind === 'map' && definition.collation === 'raw';
     const sortKeys = isRaw ? new SortKeys('raw') : this.#sortKeys;
     const rows = await RowIndex.open<Header>(this.#level, number, sortKeys, this.#cache);
@@ -180,8 +178,7 @@ export class IndexWork {
   async #describe(database: IndexedDatabase, definition: IndexDefinition): Promise<IndexFigures | undefined> {
     const number = await this.#catalog.find(database, definition);
     if (number === undefined) return undefined;
-    const rows =
-      this.#opened.get(number)?.rows ?? (await RowIndex.open<Header>(this.#level, number, this.#sortKeys));
+    const rows = this.#opened.get(number)?.rows ?? (await RowIndex.open<Header>(this.#level, number, this.#sortKeys));
     const { failures = 0, lastFailure, place = 0 } = rows.header ?? {};
     const { gte, lt } = indexKeyRange(number);
     return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };

@@ -114,9 +114,7 @@ it('says what all rows together say, after any history', async () => {
         }
         const skip = expected.length >> 1;
         expect(await all(index.rows(full, { descending: false, skip }))).toEqual(texts.slice(skip));
-        expect(await all(index.rows(full, { descending: true, skip }))).toEqual(
-          texts.toReversed().slice(skip),
-        );
+        expect(await all(index.rows(full, { descending: true, skip }))).toEqual(texts.toReversed().slice(skip));
         const middle = expected[Math.floor(expected.length / 2)];
         if (middle === undefined) continue;
         const from = index.keys.boundOf(middle, { behind: false });

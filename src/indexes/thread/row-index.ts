@@ -17,14 +17,7 @@ import type { PlainLevel, PlainSnapshot } from '../../store/plain-level.ts';
 import { RowCache, StretchRows } from './row-cache.ts';
 import { type Group, type GroupOptions, reduceToGroups } from './row-groups.ts';
 import { coversRange, indexKeyRange, intersectRanges, RowKeys, type RowRange, withKind } from './row-keys.ts';
-import {
-  type StoredRows,
-  type Stretch,
-  StretchList,
-  stretchBytes,
-  stretchRows,
-  summarised,
-} from './row-summaries.ts';
+import { type StoredRows, type Stretch, StretchList, stretchBytes, stretchRows, summarised } from './row-summaries.ts';
 
 /** Entries that are read at once: few at first, since most queries want a page. */
 const entriesAtFirst = 125;
@@ -207,8 +200,7 @@ export class RowIndex<Header> {
     // Only the rows of stretches that are not within the range as a whole are counted one by one.
     for (let at = first; at <= last; at++) {
       const stretch = stretches.all[at]!;
-      if ((at > first && at < last) || coversRange(range, stretches.boundsAt(at)))
-        sum += stretch.summary!.count;
+      if ((at > first && at < last) || coversRange(range, stretches.boundsAt(at))) sum += stretch.summary!.count;
       else if (Buffer.compare(range.from, range.to) < 0)
         sum += (await this.#rowsOf(stretch, stretches.boundsAt(at))).between(range.from, range.to).length;
     }
@@ -238,8 +230,7 @@ export class RowIndex<Header> {
     endsAt = Number.POSITIVE_INFINITY,
   ): Promise<boolean> {
     const isFresh = ({ summary }: Stretch) =>
-      summary !== undefined &&
-      (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
+      summary !== undefined && (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
     const { all } = this.#stretches;
     if (all.every(isFresh)) return true;
     const batch = this.#level.batch();

@@ -14,11 +14,7 @@ export interface CompiledFunction {
   readonly number: number;
 }
 
-export function userReducer(
-  name: string,
-  { number, sandbox }: CompiledFunction,
-  giveSign: GiveSign,
-): Reducer {
+export function userReducer(name: string, { number, sandbox }: CompiledFunction, giveSign: GiveSign): Reducer {
   const call = (keys: string, values: string, isRereduce: boolean): unknown => {
     // A user's function may never return, so each call is announced first.
     giveSign('reduce');
@@ -40,11 +36,7 @@ export function userReducer(
   return {
     name,
     reduce: (rows) =>
-      call(
-        JSON.stringify(rows.map(({ id, key }) => [key, id])),
-        JSON.stringify(rows.map(({ value }) => value)),
-        false,
-      ),
+      call(JSON.stringify(rows.map(({ id, key }) => [key, id])), JSON.stringify(rows.map(({ value }) => value)), false),
     rereduce: (reductions) => reductions.find(isOverflow) ?? call('null', JSON.stringify(reductions), true),
   };
 }

@@ -161,8 +161,7 @@ export class Comparison {
       const revisions = told.flatMap((each) => (typeof each === 'string' ? [] : each.revisions));
       this.#pay(bytesOf(revisions));
       await joining.fetchContents(this.#peer, this.#set, revisions);
-      if ((await joining.joinHere(this.#set, revisions)) === 'not_now')
-        throw new RoundFailure('not joined here');
+      if ((await joining.joinHere(this.#set, revisions)) === 'not_now') throw new RoundFailure('not joined here');
       left = asked.filter((_, at) => told[at] === 'not_now');
     }
   }
@@ -225,10 +224,7 @@ export class Comparison {
 }
 
 /** Answers the question of a replica that compares itself with this one. */
-export async function answerComparison(
-  set: Pick<ReplicaSet, 'database'>,
-  question: Question,
-): Promise<Answer> {
+export async function answerComparison(set: Pick<ReplicaSet, 'database'>, question: Question): Promise<Answer> {
   const { leaderless } = set.database;
   assert(leaderless !== undefined, 'the database is leaderless');
   const { tree, committed } = leaderless;

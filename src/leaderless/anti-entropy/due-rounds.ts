@@ -22,8 +22,7 @@ export class DueRounds {
   /** Makes a database due with one owner, or with all others. */
   add(set: ReplicaSet, only?: string): void {
     for (const peer of only === undefined ? set.owners : [only]) {
-      if (this.#isScheduled(set, peer))
-        this.#due.set(peer, (this.#due.get(peer) ?? new Set()).add(set.database.name));
+      if (this.#isScheduled(set, peer)) this.#due.set(peer, (this.#due.get(peer) ?? new Set()).add(set.database.name));
     }
   }
 

@@ -70,11 +70,7 @@ it('forgets a deletion once it is old and every owner has it; who brings back th
 it('keeps a deletion that is young, and those that a checkpoint is not past, until it is past or does not move', async () => {
   const { first, hourPasses, n1, n2 } = await started();
   const read = (sequence: string) => Buffer.from(JSON.stringify({ source_last_seq: sequence }));
-  const written = await n1.database.writeLocal(
-    '_local/phone',
-    undefined,
-    read(n1.database.currentSequence()),
-  );
+  const written = await n1.database.writeLocal('_local/phone', undefined, read(n1.database.currentSequence()));
   await remove(n1, 'c1', first);
   expect(await forgottenOn(n2)).toBe(0);
   hourPasses();

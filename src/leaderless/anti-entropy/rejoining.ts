@@ -112,26 +112,17 @@ export class Rejoining extends BackgroundTask {
     if (!isEnough()) return;
     if (filling.findsLoss(sets.beganEmpty(set))) {
       await set.database.noteLostData();
-      log.warn(
-        { database: set.database.name },
-        'all copies of a database were lost: restore it from a backup',
-      );
+      log.warn({ database: set.database.name }, 'all copies of a database were lost: restore it from a backup');
     }
     await set.database.leaderless?.noteWhole(set.since);
     sets.notedWhole(set);
     set.database.settleConflicts();
     this.#fills.delete(set.identity);
-    log.info(
-      { database: set.database.name, from: filling.taken().map(({ node }) => node) },
-      'a replica has caught up',
-    );
+    log.info({ database: set.database.name, from: filling.taken().map(({ node }) => node) }, 'a replica has caught up');
   }
 
   /** Has to be asked before the comparison, which then finds everything that the peer had when it answered. */
-  async #standing(
-    { identity }: ReplicaSet,
-    node: string,
-  ): Promise<AskedOwner & { readonly documents: number }> {
+  async #standing({ identity }: ReplicaSet, node: string): Promise<AskedOwner & { readonly documents: number }> {
     const { sets, transport } = this.#options;
     const told = await askStanding(transport, { peer: node, identity });
     const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = told ?? {};

@@ -58,10 +58,7 @@ export class Roots {
     return new Promise((resolve) => {
       this.#batches.ask(peer, [told], (reply) => {
         if (reply.kind === 'unanswered') resolve(reply);
-        else
-          resolve(
-            reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(told) + 1 } : { kind: 'may_differ' },
-          );
+        else resolve(reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(told) + 1 } : { kind: 'may_differ' });
       });
     });
   }
@@ -87,16 +84,14 @@ export async function answerRoots(
 ): Promise<Uint8Array> {
   const reader = new ByteReader(bytes);
   const roots: ToldRoot[] = [];
-  while (!reader.isAtEnd)
-    roots.push({ identity: reader.utf8(), root: reader.hex(sumBytes), sequence: reader.utf8() });
+  while (!reader.isAtEnd) roots.push({ identity: reader.utf8(), root: reader.hex(sumBytes), sequence: reader.utf8() });
   const answers = await Promise.all(roots.map((told) => confirm(databaseOf(told.identity), told)));
   return Uint8Array.from(answers, Number);
 }
 
 /** Whether the roots are equal. Readers of this replica's feed can then continue in that of the asker. */
 async function confirm(database: Database | undefined, { root, sequence }: ToldRoot): Promise<boolean> {
-  if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root)
-    return false;
+  if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root) return false;
   try {
     await database.feed.hasCaughtUpWith(sequence);
     return true;

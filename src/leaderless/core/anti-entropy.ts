@@ -161,9 +161,7 @@ export function stepSession(session: Session, event: SessionEvent): SessionStep 
 export function nodesOf(question: Question): Frontier {
   if (question.kind === 'buckets') return { level: bucketLevel, indexes: [] };
   const { level, indexes } = question.kind === 'root' ? { level: 0, indexes: [0] } : question;
-  const children = indexes.flatMap((index) =>
-    Array.from({ length: fanOut }, (_, child) => index * fanOut + child),
-  );
+  const children = indexes.flatMap((index) => Array.from({ length: fanOut }, (_, child) => index * fanOut + child));
   return { level: level + 1, indexes: children };
 }
 
@@ -187,8 +185,7 @@ function withAnswer(session: Session, answer: Answer, own: readonly string[]): S
   if (answer.kind === 'equal' && question.kind === 'root') return ended(session, 'equal');
   if (answer.kind === 'buckets' && question.kind === 'buckets') return compared(session, answer);
   const { level, indexes } = nodesOf(question);
-  const isWhole =
-    answer.kind === 'sums' && answer.sums.length === indexes.length && own.length === indexes.length;
+  const isWhole = answer.kind === 'sums' && answer.sums.length === indexes.length && own.length === indexes.length;
   if (!isWhole || question.kind === 'buckets') return ended(session, 'failed');
   const differing = indexes.filter((_, place) => answer.sums[place] !== shortened(own[place]!));
   if (level === bucketLevel) return proceed({ ...session, buckets: [...session.buckets, ...differing] });
@@ -247,10 +244,7 @@ function proceed(session: Session): SessionStep {
 
 function asked(session: Session, question: Question): SessionStep {
   const { counts } = session;
-  return during(
-    { ...session, counts: { ...counts, questions: counts.questions + 1 } },
-    { kind: 'ask', question },
-  );
+  return during({ ...session, counts: { ...counts, questions: counts.questions + 1 } }, { kind: 'ask', question });
 }
 
 function ended(session: Session, outcome: 'equal' | 'repaired' | 'failed'): SessionStep {

@@ -62,10 +62,7 @@ export function unmatched(
 }
 
 /** `ours` are the entries that the other replica lacks, `theirs` those that this one lacks, both of the same buckets. */
-export function differencesOf(
-  ours: readonly BucketEntry[],
-  theirs: readonly BucketEntry[],
-): BucketDifferences {
+export function differencesOf(ours: readonly BucketEntry[], theirs: readonly BucketEntry[]): BucketDifferences {
   const ourLeaves = leavesById(ours);
   const theirLeaves = leavesById(theirs);
   return {
@@ -77,9 +74,7 @@ export function differencesOf(
 }
 
 function leavesById(entries: readonly BucketEntry[]): ReadonlyMap<string, readonly Revision[]> {
-  return new Map(
-    entries.flatMap((entry) => (entry.kind === 'document' ? [[entry.id, entry.leaves] as const] : [])),
-  );
+  return new Map(entries.flatMap((entry) => (entry.kind === 'document' ? [[entry.id, entry.leaves] as const] : [])));
 }
 
 function gravesOf(entries: readonly BucketEntry[]): readonly Grave[] {

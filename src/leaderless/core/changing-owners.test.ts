@@ -10,9 +10,7 @@ interface Counts {
 /** All settings with up to three owners in which every read meets every acknowledged write. */
 const all = [1, 2, 3].flatMap((n) =>
   [1, 2, 3].flatMap((r) =>
-    [1, 2, 3]
-      .map((w) => ({ n, r, w, pr: 0, pw: 0 }))
-      .filter((each) => each.w <= n && r <= n && r + each.w > n),
+    [1, 2, 3].map((w) => ({ n, r, w, pr: 0, pw: 0 })).filter((each) => each.w <= n && r <= n && r + each.w > n),
   ),
 );
 
@@ -31,32 +29,26 @@ function meets(
   );
 }
 
-test.each(all)(
-  'one owner more than n=$n r=$r w=$w: reads meet writes by the old and the new counts',
-  (old) => {
-    const owners = [0, 1, 2].slice(0, old.n);
-    const prepared = beforeOwnerMore(old) ?? old;
-    const next = withOwnerMore(prepared);
-    const more = [...owners, 3];
-    expect(meets({ ...old, asks: owners }, { ...prepared, takes: owners })).toBe(true);
-    expect(meets({ ...prepared, asks: owners }, { ...old, takes: owners })).toBe(true);
-    // The new owner takes writes at once, and answers reads only when it has everything.
-    expect(meets({ ...prepared, asks: owners }, { ...next, takes: more })).toBe(true);
-    expect(meets({ ...next, asks: owners }, { ...prepared, takes: owners })).toBe(true);
-    expect(meets({ ...next, asks: more }, { ...next, takes: more })).toBe(true);
-    expect(next.r).toBeLessThanOrEqual(old.n);
-  },
-);
+test.each(all)('one owner more than n=$n r=$r w=$w: reads meet writes by the old and the new counts', (old) => {
+  const owners = [0, 1, 2].slice(0, old.n);
+  const prepared = beforeOwnerMore(old) ?? old;
+  const next = withOwnerMore(prepared);
+  const more = [...owners, 3];
+  expect(meets({ ...old, asks: owners }, { ...prepared, takes: owners })).toBe(true);
+  expect(meets({ ...prepared, asks: owners }, { ...old, takes: owners })).toBe(true);
+  // The new owner takes writes at once, and answers reads only when it has everything.
+  expect(meets({ ...prepared, asks: owners }, { ...next, takes: more })).toBe(true);
+  expect(meets({ ...next, asks: owners }, { ...prepared, takes: owners })).toBe(true);
+  expect(meets({ ...next, asks: more }, { ...next, takes: more })).toBe(true);
+  expect(next.r).toBeLessThanOrEqual(old.n);
+});
 
-test.each(all.filter(({ n }) => n > 1))(
-  'one owner less than n=$n r=$r w=$w: what it confirmed is still met',
-  (old) => {
-    const owners = [0, 1, 2].slice(0, old.n);
-    const stay = owners.slice(1);
-    const next = withOwnerLess(old);
-    // The removed owner's copies do not count any more, and a write that it alone had is lost.
-    const left = { ...old, w: old.w - 1 };
-    if (left.w > 0) expect(meets({ ...next, asks: stay }, { ...left, takes: stay })).toBe(true);
-    expect(meets({ ...next, asks: stay }, { ...next, takes: stay })).toBe(true);
-  },
-);
+test.each(all.filter(({ n }) => n > 1))('one owner less than n=$n r=$r w=$w: what it confirmed is still met', (old) => {
+  const owners = [0, 1, 2].slice(0, old.n);
+  const stay = owners.slice(1);
+  const next = withOwnerLess(old);
+  // The removed owner's copies do not count any more, and a write that it alone had is lost.
+  const left = { ...old, w: old.w - 1 };
+  if (left.w > 0) expect(meets({ ...next, asks: stay }, { ...left, takes: stay })).toBe(true);
+  expect(meets({ ...next, asks: stay }, { ...next, takes: stay })).toBe(true);
+});

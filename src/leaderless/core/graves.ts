@@ -21,13 +21,7 @@
 import type { RevisionPath } from '../../document/document.ts';
 import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
 import { compareRevisions, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import {
-  graphOf,
-  nodeOf,
-  type RevisionGraph,
-  type RevisionNode,
-  union,
-} from '../../document/graph/revision-graph.ts';
+import { graphOf, nodeOf, type RevisionGraph, type RevisionNode, union } from '../../document/graph/revision-graph.ts';
 import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
 
 export interface Grave {
@@ -74,10 +68,7 @@ export interface JudgedRevision {
 }
 
 /** Judges a revision that the grave does not know; `tombstones` are those of the grave. */
-export function judgeArrival(
-  arrival: JudgedRevision,
-  tombstones: readonly Revision[],
-): 'apply' | 'quarantine' {
+export function judgeArrival(arrival: JudgedRevision, tombstones: readonly Revision[]): 'apply' | 'quarantine' {
   return arrival.deleted || isMadeFrom(arrival, tombstones) ? 'apply' : 'quarantine';
 }
 
@@ -108,9 +99,7 @@ export function burialOf(here: RevisionGraph, grave: RevisionGraph): Burial {
   const joined = union(here, grave);
   const live = joined.leaves.filter((leaf) => !leaf.deleted);
   const tombstones = new Set(grave.leaves.map(({ revision }) => revision));
-  const isNews = grave.leaves.some(
-    ({ revision }) => !hasDerivedForm(revision) && nodeOf(here, revision) === undefined,
-  );
+  const isNews = grave.leaves.some(({ revision }) => !hasDerivedForm(revision) && nodeOf(here, revision) === undefined);
   const isYounger = live.some((leaf) => descendsFrom(joined, leaf, tombstones));
   // A replica that knows as much as the grave forgets the document in its own time.
   if (isYounger || (live.length === 0 && !isNews)) return { kind: 'keep', graph: joined };

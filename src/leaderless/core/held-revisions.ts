@@ -39,8 +39,7 @@ export function* graphOfHeld(held: readonly HeldRevision[], digest: Digest): Ste
     const nodes = nodesOfPath(path, { deleted, stored: true });
     const parent = nodes[1]?.revision;
     // A merge that is here implies the ends of its branches.
-    const isImplied =
-      parent !== undefined && merged.has(parent) && derivedTombstone(parent, digest) === revision;
+    const isImplied = parent !== undefined && merged.has(parent) && derivedTombstone(parent, digest) === revision;
     const chain = graphOf(isImplied ? nodes.slice(1) : nodes);
     const isMerge = parents !== undefined && parents.length > 1;
     graphs.push(isMerge ? addRevision(chain, { revision, parents, deleted, stored: true }).graph : chain);
@@ -65,9 +64,7 @@ export function* unionOfHeld<Held extends HeldRevision>(
   // The leaves of a single replica need no union.
   if (answers.length === 1) return answers[0]!.toSorted(compareLeaves);
   const all = new Map(answers.flat().map((held) => [held.revision, held] as const));
-  return leavesOf(yield* graphOfHeld([...all.values()], digest)).flatMap(
-    (leaf) => all.get(leaf.revision) ?? [],
-  );
+  return leavesOf(yield* graphOfHeld([...all.values()], digest)).flatMap((leaf) => all.get(leaf.revision) ?? []);
 }
 
 /** Those of `leaves` that a replica with the leaves `held` lacks. */

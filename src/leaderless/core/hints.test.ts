@@ -67,11 +67,7 @@ describe('a book of hints', () => {
   });
 
   it('tells the old from the young; a clock that went back makes nothing old', () => {
-    expect([isHintOld(0, 100, 101), isHintOld(0, 100, 100), isHintOld(0, 100, -5_000)]).toEqual([
-      true,
-      false,
-      false,
-    ]);
+    expect([isHintOld(0, 100, 101), isHintOld(0, 100, 100), isHintOld(0, 100, -5_000)]).toEqual([true, false, false]);
   });
 
   it('goes on after everything under way went, and something else came', () => {

@@ -57,8 +57,7 @@ export function settingsFrom(wishes: Partial<LeaderlessSettings>, nodes: number)
   };
   const given = Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
   const settings: LeaderlessSettings = { preset, ...presets[preset], ...timesDefault, ...given, ...counts };
-  if (n > nodes)
-    throw failure('bad_request', `n=${n} replicas need as many nodes; the cluster has ${nodes}.`);
+  if (n > nodes) throw failure('bad_request', `n=${n} replicas need as many nodes; the cluster has ${nodes}.`);
   checkSettings(settings);
   return settings;
 }

@@ -17,8 +17,7 @@ import {
 import { withoutPause } from './steps.ts';
 
 type State = ReadState<HeldRevision>;
-const addReadReply = (state: State, reply: ReadReply<HeldRevision>) =>
-  withoutPause(addingReply(state, reply));
+const addReadReply = (state: State, reply: ReadReply<HeldRevision>) => withoutPause(addingReply(state, reply));
 const readOutcome = (state: State) => withoutPause(findingOutcome(state));
 const readRepairs = (state: State) => withoutPause(findingRepairs(state));
 
@@ -87,10 +86,7 @@ describe('a leaderless read', () => {
   });
 
   it('fetches one kind of answer once, whoever else has it', () => {
-    const { state, asks } = addReadReply(
-      toldOf({ r: 3 }, digestFrom('n2', v7), digestFrom('n3', v7)),
-      full('n1', v6),
-    );
+    const { state, asks } = addReadReply(toldOf({ r: 3 }, digestFrom('n2', v7), digestFrom('n3', v7)), full('n1', v6));
     expect(asks).toEqual([{ to: 'n2', want: 'full' }]);
     const done = addReadReply(state, full('n2', v7)).state;
     expect(readOutcome(done)).toMatchObject({ kind: 'answered', from: ['n1', 'n2', 'n3'] });
@@ -120,9 +116,7 @@ describe('a read whose replicas do not answer', () => {
     const refused = addReadReply(begin().state, { kind: 'refused', from: 'n2' });
     expect(refused.asks).toEqual([{ to: 'n3', want: 'digest' }]);
     const late = toldOf({}, full('n1', v7));
-    expect(readOutcome(addReadReply(readIsLate(late, 'n2').state, digestFrom('n2', v7)).state).kind).toBe(
-      'answered',
-    );
+    expect(readOutcome(addReadReply(readIsLate(late, 'n2').state, digestFrom('n2', v7)).state).kind).toBe('answered');
   });
 
   it('is never weaker than asked: too few in time is an outcome of its own, with their names', () => {
@@ -211,9 +205,7 @@ describe('a read of what some replicas have forgotten', () => {
 
 describe('read repair', () => {
   it('is left out where it is off', () => {
-    expect(
-      readRepairs(toldOf({ readRepair: 'off', digests: false }, full('n1', v6), full('n2', v7))),
-    ).toEqual([]);
+    expect(readRepairs(toldOf({ readRepair: 'off', digests: false }, full('n1', v6), full('n2', v7)))).toEqual([]);
   });
 
   it('blocks the answer until R replicas hold it', () => {

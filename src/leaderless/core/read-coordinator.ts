@@ -159,9 +159,7 @@ export function* addReadReply<Held extends HeldRevision>(
       // The digest of a grave equals that of its tombstones, but a grave does not hold them as leaves.
       const holding = same?.held.length === held.length ? same : { held, grave };
       const known = digest === undefined ? state.known : new Map(state.known).set(digest, holding);
-      return decided(
-        withAsked({ ...state, known }, reply.from, { want: 'full', status: 'answered', digest, holding }),
-      );
+      return decided(withAsked({ ...state, known }, reply.from, { want: 'full', status: 'answered', digest, holding }));
     }
   }
 }
@@ -215,9 +213,7 @@ export function* readOutcome<Held extends HeldRevision>(state: ReadState<Held>):
  * Repairs for all replicas that have answered so far, late ones included; none before R have. A replica that sent only a digest
  * unlike all others is sent all leaves.
  */
-export function* readRepairs<Held extends HeldRevision>(
-  state: ReadState<Held>,
-): Steps<readonly Repair<Held>[]> {
+export function* readRepairs<Held extends HeldRevision>(state: ReadState<Held>): Steps<readonly Repair<Held>[]> {
   const { plan, asked, digest } = state;
   if (plan.readRepair === 'off' || !isReadEnough(state)) return [];
   const answers = [...asked].filter(([, { status }]) => status === 'answered');
@@ -297,9 +293,7 @@ function* repaired<Held extends HeldRevision>(
 
 /** If digests disagree, asks one replica of each digest for its leaves. */
 function decided<Held extends HeldRevision>(state: ReadState<Held>): ReadStep<Held> {
-  const isFullUnderWay = [...state.asked.values()].some(
-    (ask) => ask.want === 'full' && ask.status === 'waiting',
-  );
+  const isFullUnderWay = [...state.asked.values()].some((ask) => ask.want === 'full' && ask.status === 'waiting');
   // The leaves that are on their way may have the digest in question, so nothing is asked before they arrive.
   if (state.closed || isFullUnderWay) return askedEnough({ state, asks: [] });
   const asks: ReadAsk[] = [];
@@ -337,10 +331,6 @@ function isStillOpen<Held>({ status }: Asked<Held>): boolean {
   return status === 'waiting' || status === 'late';
 }
 
-function withAsked<Held extends HeldRevision>(
-  state: ReadState<Held>,
-  node: string,
-  ask: Asked<Held>,
-): ReadState<Held> {
+function withAsked<Held extends HeldRevision>(state: ReadState<Held>, node: string, ask: Asked<Held>): ReadState<Held> {
   return { ...state, asked: new Map(state.asked).set(node, ask) };
 }

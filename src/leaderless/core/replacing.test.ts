@@ -1,9 +1,7 @@
 import { expect, it } from 'vitest';
 import { hindranceOf } from './replacing.ts';
 
-type Standings = Readonly<
-  Record<string, { readonly members?: readonly string[]; readonly isOwner?: boolean }>
->;
+type Standings = Readonly<Record<string, { readonly members?: readonly string[]; readonly isOwner?: boolean }>>;
 
 const informed = { members: ['n1', 'n3', 'n4'] };
 const all = { n1: informed, n3: informed, n4: informed };

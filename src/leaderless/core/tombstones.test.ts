@@ -40,8 +40,7 @@ describe('the horizon below which tombstones are forgotten', () => {
       fc.property(fc.nat(100), owners, checkpoints, (sequence, places, list) => {
         const through = horizon(sequence, places, ...list.map((one) => checkpoint(one.through, one.quietMs)));
         const awaited = list.filter(({ quietMs }) => quietMs <= horizonMs).map((one) => one.through);
-        for (const place of [sequence, ...places, ...awaited])
-          expect(through).toBeLessThanOrEqual(place ?? 0);
+        for (const place of [sequence, ...places, ...awaited]) expect(through).toBeLessThanOrEqual(place ?? 0);
       }),
     );
   });

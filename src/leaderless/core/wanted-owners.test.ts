@@ -12,10 +12,7 @@ test.for([
   ['is in a cluster that began with three nodes', ['n2'], voters, 10, 1],
   ['is not on the only founder', ['n2', 'n3'], ['n1'], 10, 2],
   ['has outlived the founders', ['n2'], [], 10, 3],
-] as const)(
-  'infers the wanted owners of an old database that %s',
-  ([, owners, founders, reference, wanted]) => {
-    const settings = { n: owners.length } as LeaderlessSettings;
-    expect(ownersWanted({ owners, reference, settings }, { founders, sinceIndex, voters })).toBe(wanted);
-  },
-);
+] as const)('infers the wanted owners of an old database that %s', ([, owners, founders, reference, wanted]) => {
+  const settings = { n: owners.length } as LeaderlessSettings;
+  expect(ownersWanted({ owners, reference, settings }, { founders, sinceIndex, voters })).toBe(wanted);
+});

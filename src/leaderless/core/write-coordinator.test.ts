@@ -151,9 +151,7 @@ describe('a write with a sloppy quorum', () => {
 describe('any write', () => {
   const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const kinds = ['durable', 'refused', 'unknown', 'late', 'close'] as const;
-  const happenings = fc.array(
-    fc.record({ from: fc.constantFrom(...nodes), kind: fc.constantFrom(...kinds) }),
-  );
+  const happenings = fc.array(fc.record({ from: fc.constantFrom(...nodes), kind: fc.constantFrom(...kinds) }));
   const plans = fc.record({
     owners: fc.constant(plan.owners),
     standIns: fc.constant(plan.standIns),

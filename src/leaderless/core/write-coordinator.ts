@@ -171,9 +171,7 @@ function receiptOf(state: WriteState): WriteReceipt {
   // Most writes have no stand-ins.
   if (asked.length === plan.owners.length) return { owners, standIns: nobody, reached: owners.length };
   const standIns = plan.owners.flatMap((owner) => holdsFor(state, owner));
-  const stoodFor = plan.owners.filter(
-    (owner) => !owners.includes(owner) && holdsFor(state, owner).length > 0,
-  );
+  const stoodFor = plan.owners.filter((owner) => !owners.includes(owner) && holdsFor(state, owner).length > 0);
   // Invariants 1 and 2.
   const reached = owners.length + (plan.quorum === 'sloppy' ? stoodFor.length : 0);
   return { owners, standIns, reached };
@@ -191,9 +189,7 @@ function mayBecomeEnough({ asked, plan }: WriteState): boolean {
   const mayCount = (status: AskStatus) => status === 'durable' || mayStillAnswer(status);
   const owners = asked.filter(({ node, owner, status }) => node === owner && mayCount(status)).length;
   if (asked.length === plan.owners.length) return owners >= plan.w && owners >= plan.pw;
-  const slots = plan.owners.filter((owner) =>
-    asked.some((ask) => ask.owner === owner && mayCount(ask.status)),
-  ).length;
+  const slots = plan.owners.filter((owner) => asked.some((ask) => ask.owner === owner && mayCount(ask.status))).length;
   return slots >= plan.w && owners >= plan.pw;
 }
 
@@ -206,8 +202,7 @@ function replaced(state: WriteState, owner: string): WriteStep {
   const { asked, plan } = state;
   if (plan.quorum === 'strict' || state.closed) return { state, sends: [] };
   const isStoodFor = asked.some(
-    ({ node, owner: of, status }) =>
-      of === owner && node !== owner && (status === 'waiting' || status === 'durable'),
+    ({ node, owner: of, status }) => of === owner && node !== owner && (status === 'waiting' || status === 'durable'),
   );
   const next = plan.standIns.find((node) => askOf(state, node) === undefined);
   if (isStoodFor || next === undefined) return { state, sends: [] };

@@ -27,10 +27,7 @@ export interface HandoffOptions {
   readonly clock: Clock;
   readonly random: Pick<Random, 'next'>;
   readonly log: Log;
-  readonly sets: Pick<
-    ReplicaSets,
-    'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'
-  >;
+  readonly sets: Pick<ReplicaSets, 'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'>;
   /** Whether a node is probably reachable. */
   readonly isThere: (node: string) => boolean;
 }
@@ -198,17 +195,12 @@ export class Handoff {
   }
 
   /** Loads the present form of each hinted revision, one hint after the other. The consumer stops when its batch is full. */
-  *#sizes(
-    hints: readonly StoredHint[],
-    windows: HintWindows,
-    loaded: (readonly WholeRevision[])[],
-  ): Iterable<number> {
+  *#sizes(hints: readonly StoredHint[], windows: HintWindows, loaded: (readonly WholeRevision[])[]): Iterable<number> {
     const { sets, store } = this.#options;
     const seen = new Set<string>();
     for (const hint of hints) {
       const set = store.endOf(hint, windows) === undefined ? sets.byIdentity(hint.identity) : undefined;
-      const found =
-        set === undefined ? [] : wholeDocument(committedOf(set.database), hint.id, [hint.revision]);
+      const found = set === undefined ? [] : wholeDocument(committedOf(set.database), hint.id, [hint.revision]);
       // Several hints of one document often lead to the same revision by now.
       const news = found.filter(({ revision }) => !seen.has(`${hint.identity} ${hint.id} ${revision}`));
       for (const { revision } of news) seen.add(`${hint.identity} ${hint.id} ${revision}`);

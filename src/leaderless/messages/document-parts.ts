@@ -88,9 +88,7 @@ export function decodePart(bytes: Uint8Array): DocumentPart | 'no_database' {
   if (code === notHere) return 'no_database';
   const leaves: Revision[] = [];
   for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as Revision);
-  const revisions = decodeDocuments(reader.rest()).flatMap((told) =>
-    typeof told === 'string' ? [] : told.revisions,
-  );
+  const revisions = decodeDocuments(reader.rest()).flatMap((told) => (typeof told === 'string' ? [] : told.revisions));
   return { isLast: code === last, leaves, revisions };
 }
 

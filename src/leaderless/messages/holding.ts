@@ -49,11 +49,7 @@ export function* documentHere(database: Database, id: string): Steps<HeldDocumen
 }
 
 /** The next part of a document: leaves that the asker does not know, as many as fit together, and at least one. */
-export function partHere(
-  database: Database,
-  id: string,
-  known: Pick<ReadonlySet<Revision>, 'has'>,
-): DocumentPart {
+export function partHere(database: Database, id: string, known: Pick<ReadonlySet<Revision>, 'has'>): DocumentPart {
   const committed = committedOf(database);
   const leaves = shownLeaves(committed, id);
   const revisions: WholeRevision[] = [];

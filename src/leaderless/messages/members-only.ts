@@ -14,8 +14,7 @@ const reason = 'it is no member of the cluster';
 /** Also drops answers that arrive after the node was removed. */
 export function membersOnly(transport: Transport, isMember: (node: string) => boolean): Transport {
   return {
-    send: (peer, kind, bytes, order) =>
-      isMember(peer) ? transport.send(peer, kind, bytes, order) : 'link_down',
+    send: (peer, kind, bytes, order) => (isMember(peer) ? transport.send(peer, kind, bytes, order) : 'link_down'),
     request: async (peer, kind, bytes, options) => {
       if (!isMember(peer)) throw new PeerRequestError('link_down', 'not_delivered', `${peer}: ${reason}`);
       const answer = await transport.request(peer, kind, bytes, options);
@@ -23,8 +22,7 @@ export function membersOnly(transport: Transport, isMember: (node: string) => bo
       return answer;
     },
     reportMalformed: (error) => transport.reportMalformed(error),
-    linkState: (peer) =>
-      isMember(peer) ? transport.linkState(peer) : { kind: 'down', reason, isRefused: true },
+    linkState: (peer) => (isMember(peer) ? transport.linkState(peer) : { kind: 'down', reason, isRefused: true }),
   };
 }
 

@@ -13,13 +13,7 @@ import type { ReplicaSets } from '../owners/replica-sets.ts';
 import { decodeComparison, encodeComparisonAnswer } from './comparison-codec.ts';
 import { type ContentSender, takeContent } from './contents.ts';
 import { mustBeMember } from './members-only.ts';
-import {
-  type Answer,
-  heardGrave,
-  type Question,
-  replicaQuestionMessage,
-  type ToldStanding,
-} from './questions.ts';
+import { type Answer, heardGrave, type Question, replicaQuestionMessage, type ToldStanding } from './questions.ts';
 import type { ReplicaServer } from './replica-server.ts';
 
 export interface PeerDeskContext {
@@ -50,9 +44,7 @@ export class PeerDesk {
     answer(messages.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
     answer(messages.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
     answer(messages.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
-    answer(messages.replicaContent, (_, bytes) =>
-      takeContent(bytes, (identity) => sets.databaseOf(identity)),
-    );
+    answer(messages.replicaContent, (_, bytes) => takeContent(bytes, (identity) => sets.databaseOf(identity)));
     answer(messages.replicaRoots, (_, bytes) => answerRoots(bytes, (identity) => sets.databaseOf(identity)));
     answer(messages.replicaCompare, (_, bytes) => this.#compare(bytes));
     inbox.answer(replicaQuestionMessage, (from, question) => {

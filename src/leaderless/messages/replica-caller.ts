@@ -68,8 +68,7 @@ export class ReplicaCaller {
       gather: 'turn',
       framesMax: digestFramesMax,
       bytesOf: () => revisionBytes,
-      send: async (peer, names) =>
-        decodeDigests(await request(peer, messages.replicaDigests.kind, encodeNames(names))),
+      send: async (peer, names) => decodeDigests(await request(peer, messages.replicaDigests.kind, encodeNames(names))),
     });
     const documents = (kind: number) =>
       new CallBatches<DocumentName, SentDocument>({
@@ -99,9 +98,7 @@ export class ReplicaCaller {
 
   /** Asks for all leaves of a document. Only a replica that may count for a read answers. */
   read(peer: string, name: DocumentName, done: (reply: Reply<ToldDocument>) => void): void {
-    this.#reads.ask(peer, [name], (reply) =>
-      this.#gather({ peer, names: [name], isRead: true }, reply, done),
-    );
+    this.#reads.ask(peer, [name], (reply) => this.#gather({ peer, names: [name], isRead: true }, reply, done));
   }
 
   /** Asks for all leaves of documents. */

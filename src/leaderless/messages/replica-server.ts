@@ -113,20 +113,14 @@ export class ReplicaServer {
     answer: (names: readonly DocumentName[]) => Uint8Array,
   ): Uint8Array | Promise<Uint8Array> {
     const names = decodeNames(bytes);
-    return names.every(this.#isHere)
-      ? answer(names)
-      : this.#context.hearOfNewDatabases().then(() => answer(names));
+    return names.every(this.#isHere) ? answer(names) : this.#context.hearOfNewDatabases().then(() => answer(names));
   }
 
-  readonly #isHere = ({ identity }: Pick<DocumentName, 'identity'>) =>
-    this.#context.databaseOf(identity) !== undefined;
+  readonly #isHere = ({ identity }: Pick<DocumentName, 'identity'>) => this.#context.databaseOf(identity) !== undefined;
 
   /** Answers with the documents that are here, even if this replica may not count for a read. */
   documents(bytes: Uint8Array, isOldest: boolean): Uint8Array {
-    return encodeDocuments(
-      this.#documents(decodeNames(bytes), this.#context.databaseOf, nothingHeld),
-      isOldest,
-    );
+    return encodeDocuments(this.#documents(decodeNames(bytes), this.#context.databaseOf, nothingHeld), isOldest);
   }
 
   #wholeOf(from: string, identity: string): Database | undefined {
@@ -165,10 +159,7 @@ export class ReplicaServer {
   #digestOf(from: string, { identity, id }: DocumentName): ToldDigest {
     const database = this.#wholeOf(from, identity);
     if (database === undefined) return { kind: 'no_database' };
-    const [digest, isHere] = unlessLost(() => [digestHere(database, id), true] as const) ?? [
-      undefined,
-      false,
-    ];
+    const [digest, isHere] = unlessLost(() => [digestHere(database, id), true] as const) ?? [undefined, false];
     if (!isHere) return { kind: 'no_database' };
     return digest === undefined ? { kind: 'no_document' } : { kind: 'digest', digest };
   }
@@ -184,9 +175,7 @@ export class ReplicaServer {
           );
         }),
       );
-      const stoodIn = arrivals.filter(
-        ({ owner }, at) => owner !== undefined && verdicts[at]?.kind === 'kept',
-      );
+      const stoodIn = arrivals.filter(({ owner }, at) => owner !== undefined && verdicts[at]?.kind === 'kept');
       if (stoodIn.length === 0 || (await this.#context.standIn(stoodIn)) === 'stored') return verdicts;
       // The revision is stored here, but without a hint no node would bring it to its owner.
       return arrivals.map(({ owner }, at) => (owner === undefined ? verdicts[at]! : noRoom));

@@ -9,12 +9,7 @@
  * revision.
  */
 
-import {
-  type PreparedRevision,
-  prepareRevision,
-  readRevision,
-  writeRevision,
-} from '../../cluster/revision-bytes.ts';
+import { type PreparedRevision, prepareRevision, readRevision, writeRevision } from '../../cluster/revision-bytes.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';

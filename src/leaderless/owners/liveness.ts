@@ -82,8 +82,7 @@ export class Liveness {
   preferred(nodes: readonly string[]): readonly string[] {
     if (nodes.length < 2) return nodes;
     const places = this.#places;
-    const rank = (node: string) =>
-      (places.get(node) ?? places.size) + (this.isSuspected(node) ? 1_000_000 : 0);
+    const rank = (node: string) => (places.get(node) ?? places.size) + (this.isSuspected(node) ? 1_000_000 : 0);
     return nodes.toSorted((a, b) => rank(a) - rank(b));
   }
 

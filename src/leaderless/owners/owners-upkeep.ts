@@ -135,10 +135,7 @@ export class OwnersUpkeep extends BackgroundTask implements OwnersService {
   /** An operating error means that a node is away, or has not applied an earlier decision yet. */
   #failed({ name }: Owned, error: unknown): 'again' {
     if (error instanceof TercetError)
-      this.#log.info(
-        { database: name, reason: error.reason },
-        'the owners of a database cannot be changed yet',
-      );
+      this.#log.info({ database: name, reason: error.reason }, 'the owners of a database cannot be changed yet');
     else this.#context.onDefect(error);
     return 'again';
   }

@@ -112,8 +112,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     const nodes = replication.owners === undefined ? this.#options.nodes() : this.#options.members();
     const renewed = this.#options.renewedDisk?.();
     const known = this.#sets.get(name);
-    const isSame =
-      known?.replication === replication && known.set.database === database && known.renewed === renewed;
+    const isSame = known?.replication === replication && known.set.database === database && known.renewed === renewed;
     if (isSame && areSame(known.nodes, nodes)) return known.set;
     const { owners, standIns } = this.#placementOf(replication, nodes);
     const isOwner = owners.includes(this.self);
@@ -133,8 +132,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
 
   databaseOf(identity: string): Own | undefined {
     const name = this.#databases?.nameOf(identity);
-    const database =
-      name !== undefined && this.#databases?.has(name) === true ? this.#databases.get(name) : undefined;
+    const database = name !== undefined && this.#databases?.has(name) === true ? this.#databases.get(name) : undefined;
     return database?.leaderless === undefined ? undefined : database;
   }
 
@@ -240,10 +238,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
   }
 
   /** Chosen owners stay; only the stand-ins follow the nodes. */
-  #placementOf(
-    { identity, owners, settings: { n } }: LeaderlessReplication,
-    nodes: readonly string[],
-  ): Placement {
+  #placementOf({ identity, owners, settings: { n } }: LeaderlessReplication, nodes: readonly string[]): Placement {
     const { digest } = this.#options;
     return owners === undefined
       ? placementOf({ database: identity, nodes, n }, digest)

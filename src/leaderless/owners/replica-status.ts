@@ -42,10 +42,7 @@ export function replicaStatuses(
  */
 export async function standingHere(
   set: ReplicaSet | undefined,
-  {
-    rejoining,
-    members,
-  }: { readonly rejoining: Pick<Rejoining, 'progress'>; readonly members: readonly string[] },
+  { rejoining, members }: { readonly rejoining: Pick<Rejoining, 'progress'>; readonly members: readonly string[] },
 ): Promise<ToldStanding> {
   if (set === undefined) return { isWhole: false, members };
   await set.database.ensureFullCommit();

@@ -36,8 +36,7 @@ async function readOf(
   meanwhile: Partial<Record<'digest' | 'read', () => Promise<unknown>>>,
 ) {
   const brought: Revision[] = [];
-  const replied = <Answer>(answer: Answer) =>
-    ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
+  const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
   const ports: ReadRoundPorts = {
     self: 'n1',
     digest: digest128,

@@ -1,11 +1,7 @@
 /** Reads where one replica has forgotten a deletion and others have not, or never heard of it. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import {
-  closeReplicaNodes,
-  type ReplicaNode,
-  startReplicas,
-} from '../../../test/support/leaderless-nodes.ts';
+import { closeReplicaNodes, type ReplicaNode, startReplicas } from '../../../test/support/leaderless-nodes.ts';
 import { bodyOf, edit, revisionOf } from '../../../test/support/memory-database.ts';
 import { until } from '../../../test/support/peer-nodes.ts';
 import type { Revision } from '../../document/graph/revision.ts';

@@ -33,8 +33,7 @@ async function readBeside(
   theirs: readonly WholeRevision[],
   readRepair: LeaderlessSettings['readRepair'],
 ) {
-  const replied = <Answer>(answer: Answer) =>
-    ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
+  const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
   const ports: ReadRoundPorts = {
     self: 'n1',
     digest: digest128,

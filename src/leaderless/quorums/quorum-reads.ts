@@ -49,8 +49,7 @@ export async function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promi
       return { reader: await runInSlices(tenant, readerFor(decided, asked, ports)), from, isAgreed: false };
     case 'unreached': {
       const who = from.length === 0 ? 'none' : `only ${from.join(', ')}`;
-      const what =
-        decided.during === 'read' ? `${who} answered in time` : `${who} stored the newest revisions in time`;
+      const what = decided.during === 'read' ? `${who} answered in time` : `${who} stored the newest revisions in time`;
       throw failure(
         'consistency_unavailable',
         `Of the replicas ${set.owners.join(', ')}, ${settings.r} were asked for; ${what}.`,
@@ -78,18 +77,11 @@ function* readerFor(
     const reader = yield* joinedReader(database, lacking, { id, grave });
     if (reader !== 'changed') return reader;
   } while (clock.monotonic() < endsAtMs);
-  throw failure(
-    'consistency_unavailable',
-    'The document changed too often while its many revisions were joined.',
-  );
+  throw failure('consistency_unavailable', 'The document changed too often while its many revisions were joined.');
 }
 
 /** Leaves of the answer that this node's replica does not have by now. */
-function lackingHere(
-  { database }: ReplicaSet,
-  id: string,
-  leaves: readonly WholeRevision[],
-): readonly WholeRevision[] {
+function lackingHere({ database }: ReplicaSet, id: string, leaves: readonly WholeRevision[]): readonly WholeRevision[] {
   const revisions = leaves.map(({ revision }) => revision);
   const missing = new Set(database.revisionsDifference(new Map([[id, revisions]])).get(id)?.missing);
   return leaves.filter(({ revision }) => missing.has(revision));

@@ -209,9 +209,7 @@ export class QuorumWrites implements Writes {
       };
       const settled = database.submit((turn) => {
         const applySettings = database.applySettings();
-        const taken = hasBegun
-          ? writes.slice(0, outcomes.length)
-          : togetherWhileRoom(turn, writes, ({ id }) => id);
+        const taken = hasBegun ? writes.slice(0, outcomes.length) : togetherWhileRoom(turn, writes, ({ id }) => id);
         outcomes = apply(turn, taken, applySettings);
         made = [];
         for (const outcome of outcomes) {

@@ -45,21 +45,14 @@ export interface ReplicaQuestions<Told extends HeldRevision> {
   /** Asks for a document as an owner: only a replica that may count for the read answers. */
   read(to: string, name: DocumentName, done: (reply: Reply<ToldDocument<Told>>) => void): void;
   /** Asks any replica for the documents that it has. */
-  documents(
-    to: string,
-    names: readonly DocumentName[],
-    done: (reply: Reply<ToldDocument<Told>>) => void,
-  ): void;
+  documents(to: string, names: readonly DocumentName[], done: (reply: Reply<ToldDocument<Told>>) => void): void;
 }
 
 /**
  * The services of the node that a round needs. Each calls its callback once, after it has returned, except `fetchContents`,
  * which may have nothing to fetch.
  */
-export interface ReadRoundPorts<
-  Told extends HeldRevision = WholeRevision,
-  Own extends OwnedDatabase = Database,
-> {
+export interface ReadRoundPorts<Told extends HeldRevision = WholeRevision, Own extends OwnedDatabase = Database> {
   readonly self: string;
   readonly digest: Digest;
   readonly clock: Clock;
@@ -71,18 +64,9 @@ export interface ReadRoundPorts<
   readonly caller: ReplicaQuestions<Told>;
   readonly send: SendParcel<Told, Own>;
   /** Joins revisions into this node's replica. */
-  readonly joinHere: (
-    set: ReplicaSet<Own>,
-    revisions: readonly Told[],
-    done: (outcome: JoinOutcome) => void,
-  ) => void;
+  readonly joinHere: (set: ReplicaSet<Own>, revisions: readonly Told[], done: (outcome: JoinOutcome) => void) => void;
   /** Fetches missing contents of these revisions from the replica that sent them. */
-  readonly fetchContents: (
-    from: string,
-    set: ReplicaSet<Own>,
-    revisions: readonly Told[],
-    done: () => void,
-  ) => void;
+  readonly fetchContents: (from: string, set: ReplicaSet<Own>, revisions: readonly Told[], done: () => void) => void;
   /** Tells a replica, this one or another, that a document is forgotten elsewhere. Gives whether the replica knows that now. */
   readonly bury: (
     to: string,
@@ -95,8 +79,7 @@ export interface ReadRoundPorts<
 
 export type DecidedRead<Told extends HeldRevision = WholeRevision> =
   /** This node's replica has the same state as the others. */
-  | { readonly kind: 'agreed'; readonly from: readonly string[] }
-  | Exclude<ReadOutcome<Told>, { kind: 'open' }>;
+  { readonly kind: 'agreed'; readonly from: readonly string[] } | Exclude<ReadOutcome<Told>, { kind: 'open' }>;
 
 export interface AskedRead<Own extends OwnedDatabase = Database> {
   readonly set: ReplicaSet<Own>;
@@ -105,10 +88,7 @@ export interface AskedRead<Own extends OwnedDatabase = Database> {
 }
 
 /** Whether this replica can answer the read alone, without a round. */
-export function isReadHere(
-  { isWhole }: Pick<ReplicaSet, 'isWhole'>,
-  { r }: Pick<LeaderlessSettings, 'r'>,
-): boolean {
+export function isReadHere({ isWhole }: Pick<ReplicaSet, 'isWhole'>, { r }: Pick<LeaderlessSettings, 'r'>): boolean {
   return r === 1 && isWhole;
 }
 
@@ -211,9 +191,7 @@ export class ReadRound<Told extends HeldRevision = WholeRevision, Own extends Ow
     const told = reply.kind === 'answered' ? reply.answers[0] : undefined;
     if (told === 'not_now') return this.#ask({ to: from, want: 'full' });
     if (told === undefined || told === 'no_database') return this.#disagree({ kind: 'refused', from });
-    this.#ports.fetchContents(from, this.#set, told.revisions, () =>
-      this.#disagree(this.#fullReply(from, told)),
-    );
+    this.#ports.fetchContents(from, this.#set, told.revisions, () => this.#disagree(this.#fullReply(from, told)));
   }
 
   #disagree(reply?: ReadReply<Told>): void {

@@ -33,9 +33,7 @@ function begun(isMember: (node: string) => boolean, here: 'durable' | 'refused' 
     isOwner: true,
     isWhole: true,
   };
-  const round = new WriteRound(ports, { set, settings }, ({ kind, receipt }) =>
-    decided.push([kind, receipt.owners]),
-  );
+  const round = new WriteRound(ports, { set, settings }, ({ kind, receipt }) => decided.push([kind, receipt.owners]));
   round.begin([]);
   round.settledHere(here);
   return { decided, hinted, durableOn: (node: string) => answers.get(node)!('durable') };

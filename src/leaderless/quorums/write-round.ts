@@ -83,9 +83,7 @@ export class WriteRound<Told = WholeRevision, Own extends OwnedDatabase = Databa
    */
   begin(revisions: readonly Told[], transferMs = 0): void {
     this.#revisions = revisions;
-    this.#cancelDeadline = this.#ports.clock.after(this.#settings.writeTimeoutMs + transferMs, () =>
-      this.#close(),
-    );
+    this.#cancelDeadline = this.#ports.clock.after(this.#settings.writeTimeoutMs + transferMs, () => this.#close());
     for (const send of this.#firstSends) this.#send(send);
   }
 

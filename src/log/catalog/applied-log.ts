@@ -26,8 +26,7 @@ export class AppliedLog {
   constructor(context: AppliedLogContext) {
     this.#context = context;
     const record = context.store.get(appliedKeyOf(context.group));
-    this.#index =
-      record === undefined ? 0 : (JSON.parse(Buffer.from(record).toString()) as { index: number }).index;
+    this.#index = record === undefined ? 0 : (JSON.parse(Buffer.from(record).toString()) as { index: number }).index;
   }
 
   get index(): number {
@@ -73,8 +72,7 @@ export class AppliedLog {
       await applyNews();
     } catch (error) {
       const { repair } = this.#context;
-      if (repair === undefined || !(error instanceof TercetError) || error.code !== 'damaged_data')
-        throw error;
+      if (repair === undefined || !(error instanceof TercetError) || error.code !== 'damaged_data') throw error;
       await repair();
       await applyNews();
     }

@@ -15,12 +15,7 @@
 
 import { isLogged, isPulled } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import {
-  type CreateOptions,
-  type Databases,
-  isSystemDatabase,
-  type PlacedDatabase,
-} from '../../database/databases.ts';
+import { type CreateOptions, type Databases, isSystemDatabase, type PlacedDatabase } from '../../database/databases.ts';
 import type { Replication, ReplicationChoice } from '../../database/model.ts';
 import { adminsOnly } from '../../database/settings.ts';
 import { assert } from '../../errors/errors.ts';
@@ -178,10 +173,7 @@ export class Catalog implements StateMachine, GroupContent {
 
   /** The incarnation of a database that leaves the group. No other replica has it, on this node or in its region. */
   incarnationAside(identity: string): string {
-    return incarnationOf(
-      { strategy: 'multi-leader' },
-      { identity, place: `${this.#context.diskUuid} aside` },
-    );
+    return incarnationOf({ strategy: 'multi-leader' }, { identity, place: `${this.#context.diskUuid} aside` });
   }
 
   #readNames(): void {
@@ -192,11 +184,7 @@ export class Catalog implements StateMachine, GroupContent {
     }
   }
 
-  async #apply(
-    entries: readonly CommittedEntry[],
-    through: LogPosition,
-    isAwaited: () => boolean,
-  ): Promise<void> {
+  async #apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
     const turns = new LogTurns({
       store: this.#context.store,
       log: this.log,
@@ -323,9 +311,7 @@ export class Catalog implements StateMachine, GroupContent {
     if (name === undefined) return;
     const present = databases.replication(name);
     const changed =
-      command.kind === 'configure'
-        ? configured(present, command.replication)
-        : withReplacedOwner(present, command);
+      command.kind === 'configure' ? configured(present, command.replication) : withReplacedOwner(present, command);
     await databases.configure(name, changed);
   }
 

@@ -71,28 +71,25 @@ it('one that is created and dropped before its creator is answered is of unknown
   await expect(creating).rejects.toMatchObject({ error: 'write_outcome_unknown' });
 });
 
-it.each(['log', 'state'])(
-  'a drop that comes by the %s keeps only replicas with later writes',
-  async (way) => {
-    const replication = { strategy: 'multi-leader' } as const;
-    const entries = logOf(
-      { kind: 'create', name: 'notes', incarnation: 'aa', replication },
-      { kind: 'create', name: 'plans', incarnation: 'bb', replication },
-      { kind: 'create', name: 'quiet', incarnation: 'cc', replication },
-      ...[1, 2, 3].map((database): Command => ({ kind: 'drop', database })),
-      { kind: 'create', name: 'notes', incarnation: 'dd', replication },
-    );
-    const [from, to] = [await openReplica(), await openReplica(undefined, async (name) => name !== 'quiet')];
-    const { databases } = to;
-    await applyInBatches(from, entries, [7]);
-    await applyInBatches(to, entries.slice(0, 3), [3]);
-    for (const name of databases.names()) await write(databases.get(name), 'late', { name });
-    await (way === 'log' ? applyInBatches(to, entries.slice(3), [4]) : transfer({ from, to }));
-    expect(databases.names().map((name) => [name, bodyValue(databases.get(name), 'late')])).toEqual([
-      ['notes', undefined],
-      ['notes-local-aa', { name: 'notes' }],
-      ['plans-local-bb', { name: 'plans' }],
-    ]);
-    expect([...to.catalog.names()]).toEqual([[7, 'notes']]);
-  },
-);
+it.each(['log', 'state'])('a drop that comes by the %s keeps only replicas with later writes', async (way) => {
+  const replication = { strategy: 'multi-leader' } as const;
+  const entries = logOf(
+    { kind: 'create', name: 'notes', incarnation: 'aa', replication },
+    { kind: 'create', name: 'plans', incarnation: 'bb', replication },
+    { kind: 'create', name: 'quiet', incarnation: 'cc', replication },
+    ...[1, 2, 3].map((database): Command => ({ kind: 'drop', database })),
+    { kind: 'create', name: 'notes', incarnation: 'dd', replication },
+  );
+  const [from, to] = [await openReplica(), await openReplica(undefined, async (name) => name !== 'quiet')];
+  const { databases } = to;
+  await applyInBatches(from, entries, [7]);
+  await applyInBatches(to, entries.slice(0, 3), [3]);
+  for (const name of databases.names()) await write(databases.get(name), 'late', { name });
+  await (way === 'log' ? applyInBatches(to, entries.slice(3), [4]) : transfer({ from, to }));
+  expect(databases.names().map((name) => [name, bodyValue(databases.get(name), 'late')])).toEqual([
+    ['notes', undefined],
+    ['notes-local-aa', { name: 'notes' }],
+    ['plans-local-bb', { name: 'plans' }],
+  ]);
+  expect([...to.catalog.names()]).toEqual([[7, 'notes']]);
+});

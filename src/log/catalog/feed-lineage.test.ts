@@ -1,11 +1,6 @@
 import { expect, it } from 'vitest';
 import { collectChanges, write } from '../../../test/support/memory-database.ts';
-import {
-  applyInBatches,
-  openReplica,
-  TestLog,
-  type TestReplica,
-} from '../../../test/support/scripted-log.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
 import { transfer } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
 import { asIndex, asTerm, type LogPosition } from '../group/raft/entry.ts';

@@ -68,9 +68,7 @@ export async function enterLineage(
     const { incarnation: identity } = databases.get(name);
     const replication = databases.replication(name);
     const incarnation = identityIn(forced, { reference, identity, choice: replication });
-    return incarnation === identity
-      ? []
-      : [{ name, number: databases.numberOf(name), incarnation, replication }];
+    return incarnation === identity ? [] : [{ name, number: databases.numberOf(name), incarnation, replication }];
   });
   if (placed.length === 0) return;
   await databases.exchange({ placed, dropped: [] }, async (operations) => {

@@ -73,8 +73,7 @@ export class LogTurns {
   /** Undefined when there is nothing to wait for: attachments that follow each other then go to the disk together. */
   take(index: number, command: ContentCommand): Promise<void> | undefined {
     // The replica will come whole, with this entry.
-    if (command.kind !== 'settings' && this.#context.database(command.database)?.isLacking === true)
-      return undefined;
+    if (command.kind !== 'settings' && this.#context.database(command.database)?.isLacking === true) return undefined;
     if (isOfBlob(command)) {
       const installing = this.#install(command);
       installing.catch(() => undefined); // The error is thrown where `contents` is awaited.
@@ -166,10 +165,7 @@ function isOfBlob(command: Command): command is BlobCommand {
 
 function isOfTurn(command: Command): command is TurnCommand {
   return (
-    command.kind === 'write' ||
-    command.kind === 'local' ||
-    command.kind === 'purge' ||
-    command.kind === 'settings'
+    command.kind === 'write' || command.kind === 'local' || command.kind === 'purge' || command.kind === 'settings'
   );
 }
 

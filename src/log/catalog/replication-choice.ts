@@ -82,10 +82,7 @@ export function canOwn({ kind }: Pick<MemberStatus, 'kind'>): boolean {
  * them, and the quorums before and after could have no node in common.
  * @throws TercetError `bad_request` when fewer than N nodes can be owners
  */
-export function withOwners(
-  choice: ReplicationChoice,
-  { identity, members, place }: Placing,
-): ReplicationChoice {
+export function withOwners(choice: ReplicationChoice, { identity, members, place }: Placing): ReplicationChoice {
   if (choice.settings === undefined) return choice;
   const { n } = choice.settings;
   const disks = new Map(members.filter(canOwn).map(({ id, name }) => [name, diskOf(id)]));
@@ -118,10 +115,7 @@ export function replacingOwner(
 ): ReplicaOwner {
   const { owners } = present;
   if (owners === undefined) {
-    throw failure(
-      'bad_request',
-      'The database has no owners that were chosen: it follows the list of nodes.',
-    );
+    throw failure('bad_request', 'The database has no owners that were chosen: it follows the list of nodes.');
   }
   if (!owners.some((owner) => owner.node === node)) throw failure('bad_request', `${node} is no owner.`);
   if (owners.some((owner) => owner.node === by)) throw failure('bad_request', `${by} is an owner already.`);

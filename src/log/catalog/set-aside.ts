@@ -27,9 +27,7 @@ export async function placedAside(
   // Under another name, `_users` loses the access rules of a system database. Only admins may read its password hashes.
   // A shared database would lose the size and the function of its template.
   if (isSystemDatabase(name) || database.applySettings().security.tercet_managers !== undefined)
-    await database.submitPastGate((turn) =>
-      changeSettingsInTurn(turn, { security: adminsOnly }, database.inTurn),
-    );
+    await database.submitPastGate((turn) => changeSettingsInTurn(turn, { security: adminsOnly }, database.inTurn));
   const identity = identityOf(databases, name);
   const wanted = nameAside(name, identity);
   let free = wanted;

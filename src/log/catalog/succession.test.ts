@@ -59,9 +59,7 @@ async function idsIn({ databases }: TestReplica, name: string): Promise<readonly
 async function copyRecords(from: TestReplica, to: TestReplica): Promise<number> {
   const keys = new DatabaseKeys(await to.databases.reserve());
   for await (const entries of from.store.scan(databaseRange(from.databases.numberOf('notes'))))
-    await to.store.commit(
-      entries.map(({ key, value }) => ({ kind: 'put', key: keys.ofSuffix(suffixOf(key)), value })),
-    );
+    await to.store.commit(entries.map(({ key, value }) => ({ kind: 'put', key: keys.ofSuffix(suffixOf(key)), value })));
   return keys.number;
 }
 
@@ -80,8 +78,7 @@ test('a node that meets a switch late loses no write, and shows no replica that 
       const [base, node] = [await openNode('n1'), await openNode('n2', region)];
       const entries: CommittedEntry[] = [];
       const applyAt = async ({ catalog }: TestReplica) => {
-        for (const entry of entries.slice(catalog.appliedIndex()))
-          await catalog.apply([entry], entry, () => true);
+        for (const entry of entries.slice(catalog.appliedIndex())) await catalog.apply([entry], entry, () => true);
       };
       const log = async (command: Command) => {
         entries.push({ index: asIndex(entries.length + 1), term: asTerm(1), data: encodeCommand(command) });
@@ -140,8 +137,7 @@ test('a node that meets a switch late loses no write, and shows no replica that 
       const ofBase = await idsIn(base, 'notes');
       const here = replica.isLacking ? [] : await idsIn(node, 'notes');
       const aside = node.databases.names().filter((name) => name !== 'notes');
-      for (const name of aside)
-        expect(node.databases.replication(name)).toMatchObject({ movesInto: 'notes' });
+      for (const name of aside) expect(node.databases.replication(name)).toMatchObject({ movesInto: 'notes' });
       const moving = (await Promise.all(aside.map((name) => idsIn(node, name)))).flat();
       const isHolder = switches.at(-1) !== 'standIn';
       expect([...ofBase, ...(isHolder ? here : []), ...moving]).toContain('of-node'); // Law 1.

@@ -65,19 +65,10 @@ export async function succeed(
   const { databases, store } = context;
   const { ended, feeds, identity, name, reference, step, switching } = succession;
   const choice = { ...switching.to, lastSwitch: ended, past: pastOf(databases, name, step) };
-  const { number, operations, placed } = await inherit(
-    context,
-    { name, reference, identity, choice },
-    { feeds },
-  );
+  const { number, operations, placed } = await inherit(context, { name, reference, identity, choice }, { feeds });
   const from = databases.numberOf(name);
   await databases.exchange({ placed, dropped: [], refusal: switched() }, async (exchanging) => {
-    await store.commit([
-      ...exchanging,
-      ...operations(),
-      settingsOf(store, { from, to: number }, switching),
-      ...withIt,
-    ]);
+    await store.commit([...exchanging, ...operations(), settingsOf(store, { from, to: number }, switching), ...withIt]);
     return true;
   });
 }
@@ -92,10 +83,7 @@ export interface Inheritance {
 }
 
 /** The database here that has the name of this one, if one or more switches have led from it to this one. */
-export function predecessorHere(
-  databases: Databases,
-  { choice, name }: ToldDatabase,
-): Predecessor | undefined {
+export function predecessorHere(databases: Databases, { choice, name }: ToldDatabase): Predecessor | undefined {
   if (!databases.has(name) || databases.replication(name).reference === undefined) return undefined;
   return choice.past?.find(({ identity }) => originOf(identity) === originOf(identityOf(databases, name)));
 }
@@ -143,10 +131,7 @@ export async function inherit(
   return {
     number,
     placed: [{ name, number, ...options }, ...aside],
-    operations: () => [
-      ...(isLacking ? [markLacking(number)] : []),
-      ...aside.map((each) => forAdmins(each.number)),
-    ],
+    operations: () => [...(isLacking ? [markLacking(number)] : []), ...aside.map((each) => forAdmins(each.number))],
   };
 }
 

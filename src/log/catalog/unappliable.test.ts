@@ -2,11 +2,7 @@
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { openReplica } from '../../../test/support/scripted-log.ts';
-import {
-  closeClusterNodes,
-  leaderAmong,
-  startClusterNode,
-} from '../../../test/support/single-leader-nodes.ts';
+import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
 import { openDatabase } from '../../database/open-database.ts';
 import { RecordHolds } from '../../database/storage/record-holds.ts';
 import { digest128 } from '../../runtime/digest.ts';

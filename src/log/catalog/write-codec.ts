@@ -40,12 +40,7 @@ const withoutStamp: Stamp = { ms: 0, counter: noStamp, node: '' };
 const copiedBytesMax = 1_000_000;
 
 /** The bytes are all pieces, one behind the other. Undefined: the write needs the general format. */
-export function encodeWrite({
-  database,
-  identity,
-  isToldEarly,
-  revisions,
-}: Write): readonly Uint8Array[] | undefined {
+export function encodeWrite({ database, identity, isToldEarly, revisions }: Write): readonly Uint8Array[] | undefined {
   if (revisions.length > countMax || !revisions.every(isOrdinary)) return undefined;
   const isOfRegion = identity !== undefined;
   if (!isOfRegion && revisions.some(({ stamp }) => stamp !== undefined)) return undefined;

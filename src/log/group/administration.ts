@@ -93,9 +93,7 @@ export class GroupAdministration {
     // Of two disks of one node, the later one is the one that is there.
     const ids = [
       id,
-      ...voters.flatMap(
-        (name) => (known.findLast((each) => each.name === name)?.id as NodeId | undefined) ?? [],
-      ),
+      ...voters.flatMap((name) => (known.findLast((each) => each.name === name)?.id as NodeId | undefined) ?? []),
     ];
     // Nodes that return look for this one at the address in the membership. It may have moved since it was last a member of
     // theirs.

@@ -21,12 +21,7 @@ import { lastPosition } from './raft/log.ts';
 const helloMsMax = 1_000;
 const patienceMsMax = 3_000;
 /** Outcomes after which nothing was done, and another attempt may soon succeed. */
-const passing: readonly MembershipOutcome[] = [
-  'not_leader',
-  'not_ready',
-  'transferring',
-  'change_in_progress',
-];
+const passing: readonly MembershipOutcome[] = ['not_leader', 'not_ready', 'transferring', 'change_in_progress'];
 
 export class GroupCaller {
   readonly #home: GroupHome;
@@ -120,8 +115,7 @@ export class GroupCaller {
   async #join(joining: Joining): Promise<CallAnswer> {
     const { replica, desk, options } = this.#home;
     this.#asked.set(nameOf(joining.id), joining);
-    const step =
-      replica === undefined ? 'not_leader' : nextJoiningStep(replica.raft, joining, this.#arrivals());
+    const step = replica === undefined ? 'not_leader' : nextJoiningStep(replica.raft, joining, this.#arrivals());
     if (step === 'no_majority') this.#waitingSince ??= options.clock.monotonic();
     else if (typeof step === 'object' || step === 'not_leader') this.#waitingSince = undefined;
     if (step === 'not_leader') return { kind: 'elsewhere' };

@@ -25,10 +25,7 @@ const members = fc.array(
     { requiredKeys: ['id', 'kind'] },
   ),
 );
-const membership = fc.record(
-  { members, lineage: u48, leftBehind: members },
-  { requiredKeys: ['members', 'lineage'] },
-);
+const membership = fc.record({ members, lineage: u48, leftBehind: members }, { requiredKeys: ['members', 'lineage'] });
 const body: fc.Arbitrary<EntryBody> = fc.oneof(
   fc.record({ kind: fc.constant('data'), data: fc.uint8Array().map((data) => Buffer.from(data)) }),
   fc.record({ kind: fc.constant('epoch'), leader: node }),
@@ -111,25 +108,18 @@ describe('the letters of a group', () => {
 
   it('are refused as garbage wherever they are cut off or go on', () => {
     fc.assert(
-      fc.property(
-        messages(),
-        fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
-        (message, at) => {
-          const bytes = sent(message);
-          const cut = bytes.subarray(0, Math.floor(bytes.length * at));
-          expect(() => decodeLetter(cut, names)).toThrow(GarbageError);
-          const longer = Buffer.concat([bytes, Buffer.of(0)]);
-          expect(() => decodeLetter(longer, names)).toThrow(GarbageError);
-        },
-      ),
+      fc.property(messages(), fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (message, at) => {
+        const bytes = sent(message);
+        const cut = bytes.subarray(0, Math.floor(bytes.length * at));
+        expect(() => decodeLetter(cut, names)).toThrow(GarbageError);
+        const longer = Buffer.concat([bytes, Buffer.of(0)]);
+        expect(() => decodeLetter(longer, names)).toThrow(GarbageError);
+      }),
     );
   });
 
   it('are a message or garbage, never anything else, whatever bytes come', () => {
-    const noise = fc.tuple(
-      messages(),
-      fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }),
-    );
+    const noise = fc.tuple(messages(), fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }));
     fc.assert(
       fc.property(noise, ([message, changes]) => {
         const bytes = Buffer.from(sent(message));

@@ -198,9 +198,7 @@ describe('promises of a group', () => {
     expect(() => leader.group.receive('n2', 16, Buffer.from('nonsense'))).toThrow(GarbageError);
     expect(() => leader.group.receive('n2', 18, Buffer.from('nonsense'))).toThrow(GarbageError);
     expect(leader.group.serve('n2', 99, Buffer.from(''))).toBeUndefined();
-    await expect(leader.group.serve('n2', 17, Buffer.from('{"op":"rule"}'))).rejects.toThrow(
-      'body.op is not',
-    );
+    await expect(leader.group.serve('n2', 17, Buffer.from('{"op":"rule"}'))).rejects.toThrow('body.op is not');
     expect(await write(leader, 'a')).toMatchObject({ kind: 'acknowledged' });
   });
 });

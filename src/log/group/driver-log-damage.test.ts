@@ -28,10 +28,8 @@ async function logWithout(lostIndexes: readonly number[]) {
   const start = { index: asIndex(0), term: asTerm(0), membership: undefined, epochs: [] };
   const commit = (operations: Parameters<typeof store.commit>[0], settled: (error?: Error) => void) =>
     void store.commit(operations).then(() => settled());
-  const write = async (
-    found: ReturnType<typeof readLog>['found'],
-    log: Parameters<DriverLog['persist']>[0],
-  ) => new Promise((resolve) => new DriverLog({ group, found, commit }).persist(log, resolve));
+  const write = async (found: ReturnType<typeof readLog>['found'], log: Parameters<DriverLog['persist']>[0]) =>
+    new Promise((resolve) => new DriverLog({ group, found, commit }).persist(log, resolve));
   const hardState = { term: asTerm(2), vote: undefined, lineage: asTerm(0) };
   await write({ start: asIndex(0), last: asIndex(0) }, [
     { hardState, reset: false, truncateFrom: undefined, entries, start },
@@ -40,8 +38,7 @@ async function logWithout(lostIndexes: readonly number[]) {
   const [sound, lost]: [StoredPair[], StoredPair[]] = [[], []];
   const scan = async () => {
     sound.length = 0;
-    for await (const chunk of store.scan(logRange(group), { onLost: (pair) => lost.push(pair) }))
-      sound.push(...chunk);
+    for await (const chunk of store.scan(logRange(group), { onLost: (pair) => lost.push(pair) })) sound.push(...chunk);
     return sound;
   };
   return { store, lost, sound: await scan(), scan, write };

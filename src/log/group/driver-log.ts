@@ -120,8 +120,7 @@ export class DriverLog {
   }
 
   #add({ hardState, reset, truncateFrom, entries, start }: LogWrite, operations: Operation[]): void {
-    if (hardState !== undefined)
-      operations.push(putOf(keyOf(this.#group, HARD_STATE), encodeJson(hardState)));
+    if (hardState !== undefined) operations.push(putOf(keyOf(this.#group, HARD_STATE), encodeJson(hardState)));
     if (reset) {
       this.#deleteEntries(this.#start + 1, this.#last, operations);
       assert(start !== undefined, 'a log that is reset begins somewhere');
@@ -175,8 +174,7 @@ export function readLog(pairs: Iterable<StoredPair>): ReadLog {
     if (kind === HARD_STATE) hardState = decodeHardState(value);
     else if (kind === START) start = decodeJson(value) as StatePoint;
     else if (kind === ENTRY) entries.push(decodeEntry(readU48(key, PREFIX_BYTES), value));
-    else if (kind === RECOVERED)
-      recovered.push(decodeEntry(readU48(key, PREFIX_BYTES + NUMBER_BYTES), value));
+    else if (kind === RECOVERED) recovered.push(decodeEntry(readU48(key, PREFIX_BYTES + NUMBER_BYTES), value));
   }
   const begin = start ?? { index: asIndex(0), term: asTerm(0), membership: undefined, epochs: [] };
   entries.forEach((entry, offset) => {

@@ -19,14 +19,7 @@ import type { NodeId } from '../../replication/strategy.ts';
 import { appliedKeyOf, groupKey } from '../../store/keys.ts';
 import type { Operation, Store, Entry as StoredPair } from '../../store/store.ts';
 import type { Hello } from './calls.ts';
-import {
-  DriverLog,
-  type FoundLog,
-  type GroupWrite,
-  logRange,
-  readLog,
-  type StateWrite,
-} from './driver-log.ts';
+import { DriverLog, type FoundLog, type GroupWrite, logRange, readLog, type StateWrite } from './driver-log.ts';
 import { shortenedLog } from './driver-log-damage.ts';
 import { nameOf } from './node-id.ts';
 import type { LogPosition, Member, MemberKind, Membership } from './raft/entry.ts';
@@ -88,11 +81,7 @@ async function storedLog({ group, store }: GroupPart) {
 }
 
 /** @throws TercetError `damaged_data` if this disk must not take part any more */
-async function shorten(
-  part: GroupPart,
-  pairs: readonly StoredPair[],
-  lost: readonly StoredPair[],
-): Promise<void> {
+async function shorten(part: GroupPart, pairs: readonly StoredPair[], lost: readonly StoredPair[]): Promise<void> {
   const applied = part.store.get(appliedKeyOf(part.group));
   const position = applied && (JSON.parse(new TextDecoder().decode(applied)) as LogPosition);
   const { found, write } = shortenedLog(pairs, lost, position);
@@ -125,11 +114,7 @@ export async function writeGroup(
   await persisted(part, found, [belonging, empty]);
 }
 
-function persisted(
-  { group, store }: GroupPart,
-  found: FoundLog,
-  writes: readonly GroupWrite[],
-): Promise<void> {
+function persisted({ group, store }: GroupPart, found: FoundLog, writes: readonly GroupWrite[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const log = new DriverLog({
       group,
@@ -183,8 +168,7 @@ export function decideFounding({ self, names, hellos, mayFound }: FoundingFacts)
   );
   const [founders] = groups.values();
   if (groups.size > 1) return { kind: 'wait', reason: 'the peers belong to different groups' };
-  if (founders !== undefined)
-    return { kind: 'belong', record: { founders, isJoining: !founders.includes(self) } };
+  if (founders !== undefined) return { kind: 'belong', record: { founders, isJoining: !founders.includes(self) } };
   if (!mayFound) return { kind: 'wait', reason: 'none of the nodes that it was told to join knows a group' };
   const silent = names.find((name) => name !== nameOf(self) && !hellos.some(({ id }) => nameOf(id) === name));
   if (silent !== undefined) return { kind: 'wait', reason: `${silent} does not answer` };

@@ -17,11 +17,7 @@ describe('a group of three', () => {
     const members = await startMembers('n1', 'n2', 'n3');
     const leader = await leaderOf(members);
     const status = leader.group.status();
-    expect(status.members.map(({ name, kind }) => `${name} ${kind}`)).toEqual([
-      'n1 voter',
-      'n2 voter',
-      'n3 voter',
-    ]);
+    expect(status.members.map(({ name, kind }) => `${name} ${kind}`)).toEqual(['n1 voter', 'n2 voter', 'n3 voter']);
     expect(status).toMatchObject({ role: 'leader', leader: leader.name, founded: true, stopped: false });
     expect(status.epochs).toMatchObject([{ term: status.term, leader: status.id }]);
     expect(members.flatMap(({ defects }) => defects)).toEqual([]);
@@ -80,8 +76,7 @@ describe('a group of three', () => {
     away?.setCut(false);
     await untilApplied(members, ['a']);
     await until(() => {
-      for (const { lagEntries, lagMs } of leader.group.status().members)
-        expect([lagEntries, lagMs]).toEqual([0, 0]);
+      for (const { lagEntries, lagMs } of leader.group.status().members) expect([lagEntries, lagMs]).toEqual([0, 0]);
     });
   });
 
@@ -107,9 +102,7 @@ describe('a group of three', () => {
     for (const other of others) other.setCut(true);
     const handing = leader.group.handOver().then(() => 'ended');
     for (const { name } of others) leader.group.peerGone(name);
-    expect(await Promise.race([handing, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe(
-      'ended',
-    );
+    expect(await Promise.race([handing, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe('ended');
   });
 
   it('hands over to another one where who was asked first does not answer', async () => {

@@ -342,8 +342,7 @@ class NodeGroup extends GroupAdministration implements Group {
       if (letter.to === id) replica?.receive(letter.from, letter.message);
     } else if (kind === messages.groupTruncate.kind) {
       const through = Math.min(decodeThrough(bytes), replica?.appliedIndex ?? 0);
-      if (this.standing().leader === from)
-        replica?.request({ kind: 'truncate_prefix', through: asIndex(through) });
+      if (this.standing().leader === from) replica?.request({ kind: 'truncate_prefix', through: asIndex(through) });
     }
   }
 

@@ -23,13 +23,7 @@ import { isFencedOut } from './raft/log-changes.ts';
 import type { RaftMessage } from './raft/messages.ts';
 import { GroupReads } from './reads.ts';
 import { GroupRecovered } from './recovered.ts';
-import {
-  type CommittedMembership,
-  committedMembership,
-  type Removal,
-  RemovalWatch,
-  removedText,
-} from './removal.ts';
+import { type CommittedMembership, committedMembership, type Removal, RemovalWatch, removedText } from './removal.ts';
 import { GroupReplica } from './replica.ts';
 import type { GroupSettings } from './settings.ts';
 import { UnappliableError } from './state-machine.ts';

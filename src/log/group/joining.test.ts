@@ -35,12 +35,7 @@ const arrivals: Arrivals = {
 beforeEach(() => requests.clear());
 
 /** Starts the node if it does not run, lets it ask n1 so many times, and returns the last answer. All but n3 are peers. */
-function ask(
-  group: TestGroup,
-  node: string,
-  times: number,
-  facts: Partial<Arrivals> = {},
-): JoiningStep | undefined {
+function ask(group: TestGroup, node: string, times: number, facts: Partial<Arrivals> = {}): JoiningStep | undefined {
   const id = nodeId(node);
   if (!group.replicas.has(id)) join(group, id);
   const asked = replicaOf(group, n1);
@@ -48,8 +43,7 @@ function ask(
   let step: JoiningStep | undefined;
   for (let done = 0; done < times; done += 1) {
     step = nextJoiningStep(asked.raft, { id }, { ...arrivals, ...facts });
-    if (typeof step === 'object')
-      give(group, asked, { kind: 'change_membership', id: nextId(), change: step });
+    if (typeof step === 'object') give(group, asked, { kind: 'change_membership', id: nextId(), change: step });
     settle(group);
     tick(group, longTicks);
   }

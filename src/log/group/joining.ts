@@ -82,9 +82,7 @@ export function nextJoiningStep(raft: Raft, joining: Joining, arrivals: Arrivals
   if (electors(membership).length > 1) return vote;
 
   // Rule 3.
-  const coming = votersToBe(membership, arrivals).filter(
-    (other) => other !== id && isInTouch(raft, role, other),
-  );
+  const coming = votersToBe(membership, arrivals).filter((other) => other !== id && isInTouch(raft, role, other));
   const partner = coming.find((other) => isCaughtUp(raft, role, other));
   if (partner !== undefined) return { ...vote, partner };
   return coming.length > 0 || expectsThird(membership, vote, arrivals) ? 'no_majority' : vote;
@@ -104,8 +102,7 @@ function aimOf(
 function votersToBe(membership: Membership, arrivals: Arrivals): readonly NodeId[] {
   return [...arrivals.asked.values()]
     .filter(
-      (each) =>
-        memberOf(membership, each.id)?.kind === 'learner' && aimOf(membership, each, arrivals) === 'voter',
+      (each) => memberOf(membership, each.id)?.kind === 'learner' && aimOf(membership, each, arrivals) === 'voter',
     )
     .map(({ id }) => id);
 }
@@ -116,9 +113,7 @@ function expectsThird(membership: Membership, vote: Vote, arrivals: Arrivals): b
   const missing = leftBehind.filter(
     ({ kind }) => kind === 'voter' || (kind === 'witness' && vote.kind !== 'add_witness'),
   );
-  const known = arrivals.awaitsAbsent
-    ? [...missing.map(({ id }) => id), ...votersToBe(membership, arrivals)]
-    : [];
+  const known = arrivals.awaitsAbsent ? [...missing.map(({ id }) => id), ...votersToBe(membership, arrivals)] : [];
   // A forced membership names all nodes that it expects back, and an operator can remove them from it.
   const announced = lineage === 0 ? arrivals.announced : [];
   const two = [vote.node, ...electors(membership).map(({ id }) => id)].map(nameOf);

@@ -113,9 +113,7 @@ describe('a group whose members come and go', () => {
       texts.push(`${texts.length}`);
       await write(leader, texts.at(-1)!);
       for (const { disk } of members)
-        expect(
-          (await readGroup({ store: disk.store, group: clusterGroup }))?.log.found.start,
-        ).toBeGreaterThan(10);
+        expect((await readGroup({ store: disk.store, group: clusterGroup }))?.log.found.start).toBeGreaterThan(10);
     });
     const [follower] = followersOf(members, leader) as [TestMember];
     const back = await restart(follower, { peers: names.filter((name) => name !== follower.name) });
@@ -156,9 +154,7 @@ describe('a group of one', () => {
     const n1 = await startMember({ name: 'n1', peers: ['n2'], disk: alone.disk, mayFound: false });
     await leaderOf([n1]);
     const n2 = await startMember({ name: 'n2', peers: ['n1'], mayFound: false });
-    await until(async () =>
-      expect(await n1.group.addMember({ name: 'n2', kind: 'learner' })).toBe('already_so'),
-    );
+    await until(async () => expect(await n1.group.addMember({ name: 'n2', kind: 'learner' })).toBe('already_so'));
     await until(async () =>
       expect((await readGroup({ store: n2.disk.store, group: clusterGroup }))?.record.isJoining).toBe(false),
     );

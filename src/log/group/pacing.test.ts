@@ -23,8 +23,7 @@ describe('a resting driver', () => {
       core: {
         checkInvariants: () => {},
         step: (event) => {
-          if (event.kind === 'tick')
-            ticks.push(`${event.now}${event.missed ? ` missed ${event.missed}` : ''}`);
+          if (event.kind === 'tick') ticks.push(`${event.now}${event.missed ? ` missed ${event.missed}` : ''}`);
           return [{ kind: 'send', to: n2, message: 'heartbeat' }];
         },
       },

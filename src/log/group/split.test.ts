@@ -51,9 +51,7 @@ describe('nodes that ran alone before they were told of each other', () => {
   it('say that they are in different groups, and so does one that could join either', async () => {
     const [n1, n2, n3] = await startSplit();
     await until(() => expect([n1, n2, n3].map(splitOf)).toEqual([['n2'], ['n1'], ['n1', 'n2']]));
-    expect(n1.group.status().split?.advice).toMatch(
-      /^n2 belongs to another group than n1 .* empty data directory/,
-    );
+    expect(n1.group.status().split?.advice).toMatch(/^n2 belongs to another group than n1 .* empty data directory/);
     expect([n1, n2, n3].map(({ warnings }) => warnings.length)).toEqual([1, 1, 1]);
     expect(n3.warnings[0]).toContain('n2 belongs to another group than n1');
   });

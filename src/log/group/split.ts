@@ -60,8 +60,7 @@ export class SplitWatch {
     if (now() < this.#askAt) return;
     const memberships = await Promise.all(strangers.map(ask));
     this.#askAt = now() + pauseMs;
-    const isElsewhere = (_: string, at: number) =>
-      (memberships[at]?.founders ?? founders).join() !== founders.join();
+    const isElsewhere = (_: string, at: number) => (memberships[at]?.founders ?? founders).join() !== founders.join();
     const elsewhere = strangers.filter(isElsewhere);
     this.#tell(elsewhere.length === 0 ? undefined : { nodes: elsewhere, advice: adviceOn(self, elsewhere) });
   }

@@ -118,11 +118,7 @@ export function appliedPosition({ raft: { epochs }, appliedIndex: index }: Statu
   return { index: asIndex(index), term: epoch?.term ?? asTerm(0) };
 }
 
-function memberStatus(
-  { id, kind, url }: Member,
-  raft: Raft,
-  { tickMs, lagMsOf }: StatusContext,
-): MemberStatus {
+function memberStatus({ id, kind, url }: Member, raft: Raft, { tickMs, lagMsOf }: StatusContext): MemberStatus {
   const { role } = raft;
   const name = nameOf(id);
   if (role.kind !== 'leader') return { id, name, kind, url };

@@ -135,8 +135,7 @@ export class GroupUpkeep extends BackgroundTask {
     const newer = this.#home.removal.newerMembers(replica.raft);
     if (newer !== undefined) onNewerMembers?.(newer.map(nameOf));
     const { removal } = this.#home.standing();
-    if (removal !== undefined && before === undefined)
-      log.warn(removal, 'this node was removed from the group');
+    if (removal !== undefined && before === undefined) log.warn(removal, 'this node was removed from the group');
     this.#home.announce();
   }
 
@@ -168,8 +167,7 @@ export class GroupUpkeep extends BackgroundTask {
     if (through === undefined) return;
     replica.request({ kind: 'truncate_prefix', through: asIndex(through) });
     for (const { id } of membershipOf(raft)?.members ?? []) {
-      if (id !== this.#home.id)
-        transport.send(nameOf(id), messages.groupTruncate.kind, encodeThrough(through));
+      if (id !== this.#home.id) transport.send(nameOf(id), messages.groupTruncate.kind, encodeThrough(through));
     }
   }
 

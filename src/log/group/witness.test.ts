@@ -141,8 +141,6 @@ it('takes no part after a forced promotion until it has an empty disk: counted b
   expect(follower.group.status().members.map(({ name }) => name)).toEqual([follower.name]);
   expect(await follower.group.removeMember(leader.name)).toBe('committed');
   await restart(witness, { peers: ['n1', 'n2'], disk: createDisk() });
-  await until(() =>
-    expect(follower.group.status().members.map(({ kind }) => kind)).toEqual(['voter', 'witness']),
-  );
+  await until(() => expect(follower.group.status().members.map(({ kind }) => kind)).toEqual(['voter', 'witness']));
   await writeSoon(follower, 'c');
 });

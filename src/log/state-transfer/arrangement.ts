@@ -61,16 +61,11 @@ export async function arrangeCluster(
   const others = arrived.filter((database) => !switched.includes(database));
   const heirs: Heir[] = [];
   for (const database of switched) heirs.push(await heirOf(context, database));
-  const staying = new Set([
-    ...others.map(({ kept }) => kept),
-    ...switched.map(({ offered }) => offered.name),
-  ]);
+  const staying = new Set([...others.map(({ kept }) => kept), ...switched.map(({ offered }) => offered.name)]);
   await makeRoom(context, scope, arrived, staying);
   const former = scope === 'whole' ? formerLog(context, point) : undefined;
   const aside =
-    former === undefined
-      ? await droppedWithWrites(context, staying)
-      : await lostWrites(context, arrived, former);
+    former === undefined ? await droppedWithWrites(context, staying) : await lostWrites(context, arrived, former);
   const placed = [
     ...others.map((database) => placedOf(context, database)),
     ...heirs.flatMap((heir) => heir.placed),
@@ -102,15 +97,10 @@ export async function arrangeCluster(
 type Heir = Pick<Inheritance, 'operations' | 'placed'>;
 
 /** The replica of a database that was switched while this node was away. The settings of the fetched state count for it. */
-async function heirOf(
-  context: ArrangementContext,
-  { number, offered, records }: ArrivedDatabase,
-): Promise<Heir> {
+async function heirOf(context: ArrangementContext, { number, offered, records }: ArrivedDatabase): Promise<Heir> {
   const heir = await inherit(context, offered, { whole: offered.scope === 'whole' ? number : undefined });
   const keys = new DatabaseKeys(heir.number);
-  const settings = records.map(
-    ({ suffix, value }): Operation => ({ kind: 'put', key: keys.ofSuffix(suffix), value }),
-  );
+  const settings = records.map(({ suffix, value }): Operation => ({ kind: 'put', key: keys.ofSuffix(suffix), value }));
   return { placed: heir.placed, operations: () => [...heir.operations(), ...settings] };
 }
 
@@ -184,11 +174,7 @@ function formerLog(
 }
 
 /** Whether the log has forgotten some of the writes that only this side has. These cannot be brought to the group. */
-function isOlderThanLog(
-  { databases, group, store }: ArrangementContext,
-  name: string,
-  common: number,
-): boolean {
+function isOlderThanLog({ databases, group, store }: ArrangementContext, name: string, common: number): boolean {
   if (group().statePoint(common) !== undefined) return false;
   const { lastEntry, lastSequence } = countersOf(store, new DatabaseKeys(databases.numberOf(name)));
   return lastEntry === undefined ? lastSequence > 0 : lastEntry > common;

@@ -88,8 +88,7 @@ export class StateDraft {
     const operations: Operation[] = [];
     for (const record of records) {
       const database = this.#databases.get(record.reference);
-      if (database === undefined)
-        throw new Error(`records of database ${record.reference} that was not offered`);
+      if (database === undefined) throw new Error(`records of database ${record.reference} that was not offered`);
       const key = database.keys.ofSuffix(record.suffix);
       if (database.offered.scope === 'whole') operations.push({ kind: 'put', key, value: record.value });
       else if (kindOf(key) !== keyKinds.chunk) database.records.push(record);
@@ -146,11 +145,7 @@ export class StateDraft {
     }
   }
 
-  async #installChunks(
-    reference: DatabaseRef,
-    keys: DatabaseKeys,
-    records: readonly StateRecord[],
-  ): Promise<void> {
+  async #installChunks(reference: DatabaseRef, keys: DatabaseKeys, records: readonly StateRecord[]): Promise<void> {
     const { catalog, databases } = this.#context;
     const name = catalog.names().get(reference);
     if (name === undefined) throw new Error('the database was dropped meanwhile');

@@ -69,9 +69,7 @@ export function decodeLivePiece(bytes: Uint8Array): LivePiece | undefined {
   const [flags, deletions] = [header.u8(), header.u32()];
   const { isLast, records } = decodePiece(bytes.subarray(headerBytes));
   return {
-    records: records.map((record, at) =>
-      at < deletions ? { suffix: record.suffix, value: undefined } : record,
-    ),
+    records: records.map((record, at) => (at < deletions ? { suffix: record.suffix, value: undefined } : record)),
     endsBatch: (flags & endsBatchFlag) !== 0,
     isWhole: (flags & wholeFlag) !== 0,
     hasMore: !isLast,

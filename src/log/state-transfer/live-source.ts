@@ -125,15 +125,13 @@ class Session {
 
   #note(operations: readonly Operation[] | undefined): void {
     const { from, to } = this.#range;
-    if (operations === undefined || this.#unsentBytes > this.#context.settings.changesBytesMax)
-      return this.end();
+    if (operations === undefined || this.#unsentBytes > this.#context.settings.changesBytesMax) return this.end();
     let last: Committed | undefined;
     for (const operation of operations) {
       if (Buffer.compare(operation.key, from) < 0 || Buffer.compare(operation.key, to) >= 0) continue;
       const suffix = Buffer.from(suffixOf(operation.key));
       const isLeftOnDisk = operation.kind === 'put' && suffix[0] === keyKinds.chunk;
-      const value =
-        operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(wholeValue(operation)) : undefined;
+      const value = operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(wholeValue(operation)) : undefined;
       last = { suffix, value, isLeftOnDisk, endsBatch: false };
       this.#unsent.push(last);
       this.#unsentBytes += bytesOf(last);

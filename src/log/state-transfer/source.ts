@@ -126,9 +126,7 @@ export class StateSource {
       const lacking = [...this.#context.databases.lacking].find((name) => catalog.carries(name));
       if (lacking !== undefined) throw new PeerRefusal(`it has yet to fetch ${lacking} itself`);
       await this.#gatherAll(changes);
-      const databases = [...catalog.names()].map(([reference, name]) =>
-        this.#offer(reference, name, changes),
-      );
+      const databases = [...catalog.names()].map(([reference, name]) => this.#offer(reference, name, changes));
       await this.#end(from);
       const session = this.#begin(databases, changes);
       this.#sessions.set(from, session);
@@ -213,16 +211,10 @@ export class StateSource {
     if (scope === 'whole') return [begin(databaseRange(number), false)];
     const keys = new DatabaseKeys(number);
     if (scope === 'settings') return [];
-    return [
-      begin(keys.range(keyKinds.chunk), true),
-      ...alwaysScanned.map((kind) => begin(keys.range(kind), false)),
-    ];
+    return [begin(keys.range(keyKinds.chunk), true), ...alwaysScanned.map((kind) => begin(keys.range(kind), false))];
   }
 
-  async #next(
-    from: string,
-    { session: number, piece }: Extract<StateRequest, { op: 'next' }>,
-  ): Promise<Uint8Array> {
+  async #next(from: string, { session: number, piece }: Extract<StateRequest, { op: 'next' }>): Promise<Uint8Array> {
     const session = this.#sessions.get(from);
     if (session?.number !== number || session.next !== piece)
       throw new PeerRefusal('that state is not on its way any more');
@@ -297,10 +289,7 @@ async function* recordsOf(
   }
 }
 
-async function* inPieces(
-  lists: AsyncIterable<Iterable<StateRecord>>,
-  pieceBytes: number,
-): AsyncGenerator<Uint8Array> {
+async function* inPieces(lists: AsyncIterable<Iterable<StateRecord>>, pieceBytes: number): AsyncGenerator<Uint8Array> {
   let records: StateRecord[] = [];
   let bytes = 0;
   for await (const list of lists) {

@@ -1,19 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import {
-  arrival,
-  bodyValue,
-  collectChanges,
-  edit,
-  revisionOf,
-  write,
-} from '../../../test/support/memory-database.ts';
-import {
-  applyInBatches,
-  openReplica,
-  TestLog,
-  type TestReplica,
-} from '../../../test/support/scripted-log.ts';
+import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
 import { recordsOf, transfer } from '../../../test/support/state-transfer.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
@@ -336,9 +324,7 @@ describe('A state on its way', () => {
     await log.settled();
     await transfer({ from: leader, to: follower });
     await ended;
-    const { rows } = await collectChanges(
-      follower.databases.get('ledger').changes({ since, style: 'main_only' }),
-    );
+    const { rows } = await collectChanges(follower.databases.get('ledger').changes({ since, style: 'main_only' }));
     expect(rows.map(({ id, sequence }) => [id, sequence])).toEqual([['news', ledger.currentSequence()]]);
   });
 

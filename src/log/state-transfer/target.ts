@@ -28,13 +28,7 @@ import type { GroupContent } from '../catalog/group-content.ts';
 import type { Group, StateNeed } from '../group/group.ts';
 import type { Arrangement, Arrival } from './arrangement.ts';
 import { countersOf } from './changes.ts';
-import {
-  type DatabasePosition,
-  decodePiece,
-  type OpenedState,
-  openedStateShape,
-  type StateRequest,
-} from './codec.ts';
+import { type DatabasePosition, decodePiece, type OpenedState, openedStateShape, type StateRequest } from './codec.ts';
 import { StateDraft } from './draft.ts';
 
 export interface StateTargetContext {
@@ -74,8 +68,7 @@ export class StateTarget extends BackgroundTask {
   #need: StateNeed | undefined;
 
   constructor(context: StateTargetContext) {
-    const onFailure = (err: unknown) =>
-      context.log.error({ err }, 'a defect in fetching the state of the group');
+    const onFailure = (err: unknown) => context.log.error({ err }, 'a defect in fetching the state of the group');
     super({ clock: context.clock, run: () => this.#run(), onFailure });
     this.#context = context;
   }
@@ -181,10 +174,7 @@ export class StateTarget extends BackgroundTask {
     });
   }
 
-  async #install(
-    { damaged, scope }: StateNeed,
-    { alone, basis, opened, draft }: FetchedDraft,
-  ): Promise<void> {
+  async #install({ damaged, scope }: StateNeed, { alone, basis, opened, draft }: FetchedDraft): Promise<void> {
     const { catalog, databases, group } = this.#context;
     const { point } = opened;
     await alone(async () => {
@@ -215,9 +205,7 @@ export class StateTarget extends BackgroundTask {
 
   /** Rejects early when the target is closed. */
   async #ask<Got>(peer: string, message: TypedMessage<StateRequest, Got>, request: StateRequest) {
-    const got = await unlessAborted(this.signal, () =>
-      requestPeer(this.#context.transport, peer, message, request),
-    );
+    const got = await unlessAborted(this.signal, () => requestPeer(this.#context.transport, peer, message, request));
     if (got === undefined) throw failure('service_unavailable', 'The node is closing.');
     return got;
   }

@@ -40,8 +40,7 @@ export class ChapterNames {
     const [told, chapter] = [this.#told, this.#chapter.name];
     const databases: DatabaseRef[] = [];
     const named = commands.map((command) => {
-      if ((command.kind !== 'write' && command.kind !== 'purge') || told.has(command.database))
-        return command;
+      if ((command.kind !== 'write' && command.kind !== 'purge') || told.has(command.database)) return command;
       databases.push(command.database);
       return { ...command, chapter };
     });

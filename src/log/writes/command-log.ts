@@ -27,12 +27,7 @@ export function tellsEarly(settings: AckSettings, { ack }: WriteOptions): boolea
 
 /** The options with which a client is told only of a committed write, whatever the database or the request would allow. */
 export function toldOnceCommitted(settings: AckSettings, options: WriteOptions): WriteOptions {
-  const {
-    followers,
-    onTimeout = settings.onTimeout,
-    policy = settings.policy,
-    timeoutMs,
-  } = options.ack ?? {};
+  const { followers, onTimeout = settings.onTimeout, policy = settings.policy, timeoutMs } = options.ack ?? {};
   const who = policy === 'async' ? catalogAck : { policy, followers };
   return { ...options, ack: { ...who, timeoutMs, onTimeout: onTimeout === 'degrade' ? 'fail' : onTimeout } };
 }
@@ -40,9 +35,7 @@ export function toldOnceCommitted(settings: AckSettings, options: WriteOptions):
 /** Whether more nodes have to confirm a write than those that commit it. */
 export function wantsMoreThanCommitted(settings: AckSettings, { ack }: WriteOptions): boolean {
   const policy = ack?.policy ?? settings.policy;
-  return (
-    policy === 'sync' || (policy === 'semi-sync' && (ack?.followers ?? settings.followers) !== 'majority')
-  );
+  return policy === 'sync' || (policy === 'semi-sync' && (ack?.followers ?? settings.followers) !== 'majority');
 }
 
 export interface Logged {
@@ -158,9 +151,7 @@ export class CommandLog {
     const results = await Promise.all(encoded.map((data) => group.propose(data, rule)));
     const applied = this.#appliedAll(results);
     const isBegun = results.some((result) => result.kind !== 'rejected');
-    const unsettled = results.find(
-      (result) => result.kind !== 'acknowledged' || result.outcome === 'timed_out',
-    );
+    const unsettled = results.find((result) => result.kind !== 'acknowledged' || result.outcome === 'timed_out');
     if (unsettled !== undefined) return { isBegun, applied, failed: this.#failure(unsettled, isBegun) };
     named.logged();
     const last = results.at(-1) as Acknowledged;

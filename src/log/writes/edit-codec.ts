@@ -155,10 +155,7 @@ function writeAnswer(writer: ByteWriter, answer: EditAnswer, receipts: readonly 
 }
 
 export function encodeRefusal(error: TercetError): Uint8Array {
-  return writeError(
-    new ByteWriter(2 * fixedBytes + bytesPerUnit * error.reason.length).u8(0),
-    error,
-  ).written();
+  return writeError(new ByteWriter(2 * fixedBytes + bytesPerUnit * error.reason.length).u8(0), error).written();
 }
 
 /**

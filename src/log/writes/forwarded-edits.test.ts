@@ -2,11 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { bodyValue, edit } from '../../../test/support/memory-database.ts';
 import { until } from '../../../test/support/peer-nodes.ts';
-import {
-  closeClusterNodes,
-  leaderAmong,
-  startClusterNode,
-} from '../../../test/support/single-leader-nodes.ts';
+import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
 import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
@@ -104,10 +100,7 @@ describe('A leader that does not answer', () => {
       return Promise.reject(new PeerRequestError('refused', 'not_delivered', ''));
     });
     const forward = (id: string, onBehalfOf: string) =>
-      forwarded.forward(
-        { name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] },
-        { onBehalfOf },
-      );
+      forwarded.forward({ name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] }, { onBehalfOf });
     await Promise.allSettled([forward('a', 'kim'), forward('b', 'kim'), forward('c', 'lee')]);
     expect(asked).toEqual([['a', 'b'], ['c']]);
   });
@@ -124,16 +117,9 @@ describe('A leader that does not answer', () => {
       return encodeAnswers(answers);
     });
     const forward = (id: string) =>
-      forwarded.forward(
-        { name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] },
-        { onBehalfOf: 'kim' },
-      );
+      forwarded.forward({ name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] }, { onBehalfOf: 'kim' });
     const outcomes = await Promise.all(['a', 'b', 'c'].map(forward));
-    expect(outcomes.flat().map(({ id, kind }) => `${id} ${kind}`)).toEqual([
-      'a written',
-      'b written',
-      'c written',
-    ]);
+    expect(outcomes.flat().map(({ id, kind }) => `${id} ${kind}`)).toEqual(['a written', 'b written', 'c written']);
     expect(asked).toEqual([['a', 'b', 'c'], ['b']]);
   });
 
@@ -159,14 +145,11 @@ describe('A leader that is brought edits in one frame', () => {
   async function served(edits: Readonly<Record<string, (options: WriteOptions) => Promise<EditOutcome>>>) {
     const defects: unknown[] = [];
     const database = {
-      edit: async ([each]: readonly DocumentEdit[], options: WriteOptions) => [
-        await edits[each!.id]!(options),
-      ],
+      edit: async ([each]: readonly DocumentEdit[], options: WriteOptions) => [await edits[each!.id]!(options)],
     };
     const forwarded = new ForwardedEdits({
       clock: { now: () => 0, monotonic: () => 0, after: () => () => {} },
-      databases: () =>
-        ({ has: () => true, replication: () => ({ reference: 7 }), get: () => database }) as never,
+      databases: () => ({ has: () => true, replication: () => ({ reference: 7 }), get: () => database }) as never,
       request: () => expect.unreachable(),
       leader: () => 'n1',
       requireLeading: () => {},

@@ -135,11 +135,7 @@ export class ForwardedEdits {
     try {
       // The leader was replaced after the edits were gathered. If they were sent to it now, nothing would give them up.
       if (this.#context.leader() !== leader) throw notSent(leader);
-      const bytes = await this.#ask(
-        leader,
-        encodeEdits({ reference, name, onBehalfOf, ack, edits }),
-        timeoutMs,
-      );
+      const bytes = await this.#ask(leader, encodeEdits({ reference, name, onBehalfOf, ack, edits }), timeoutMs);
       const answers = answersIn(bytes, edits, leader);
       for (const [place, one] of gathered.entries()) {
         const answer = answers[place]!;
@@ -180,11 +176,7 @@ export class ForwardedEdits {
     }
   }
 
-  async #answerOf(
-    database: Database,
-    edit: DocumentEdit,
-    { ack, mayNotWait }: WriteOptions,
-  ): Promise<EditAnswer> {
+  async #answerOf(database: Database, edit: DocumentEdit, { ack, mayNotWait }: WriteOptions): Promise<EditAnswer> {
     let receipt: WriteReceipt | undefined;
     const onReceipt = (told: WriteReceipt): void => {
       receipt = told;
@@ -274,8 +266,5 @@ function notSent(leader: string): TercetError {
 }
 
 function unanswered(leader: string): TercetError {
-  return failure(
-    'write_outcome_unknown',
-    `${leader} did not answer; the write may or may not have happened.`,
-  );
+  return failure('write_outcome_unknown', `${leader} did not answer; the write may or may not have happened.`);
 }

@@ -18,9 +18,7 @@ async function opened() {
 /** The ids of the documents that each entry writes, from the entry `first` on. */
 function written(log: TestLog, first: number): string[][] {
   const commands = log.entries.slice(first).map(({ data }) => decodeCommand(data));
-  return commands.flatMap((command) =>
-    command.kind === 'write' ? [command.revisions.map(({ id }) => id)] : [],
-  );
+  return commands.flatMap((command) => (command.kind === 'write' ? [command.revisions.map(({ id }) => id)] : []));
 }
 
 function kinds(outcomes: readonly EditOutcome[][]): string[] {

@@ -165,10 +165,7 @@ export class GatheredEdits {
   }
 }
 
-function checkedEdit(
-  { edit, options, reject, resolve }: Gathered,
-  { logged, outcome }: Checked,
-): CheckedEdit {
+function checkedEdit({ edit, options, reject, resolve }: Gathered, { logged, outcome }: Checked): CheckedEdit {
   return { edit, options, resolve, reject, outcome, logged };
 }
 

@@ -10,10 +10,7 @@ import { loggedRevision } from './logged-revision.ts';
 test('the log of a region has a tombstone that only tells from what a merged branch was made', async () => {
   const databases = await openTestDatabases(createMemoryStore());
   const replica = await databases.create('replica');
-  const [a, b, c, d, e, m] = ['a', 'b', 'c', 'd', 'e', 'f'].map((letter) => letter.repeat(32)) as [
-    string,
-    ...string[],
-  ];
+  const [a, b, c, d, e, m] = ['a', 'b', 'c', 'd', 'e', 'f'].map((letter) => letter.repeat(32)) as [string, ...string[]];
   const parents = [`3-${d}`, `3-${m}`] as Revision[];
   await replica.insert([arrival('x', 2, [c!, a]), { ...arrival('x', 4, [e!, d!, b!, a]), parents }]);
   const leaves = () =>

@@ -70,10 +70,7 @@ export function loggedWork(turn: Turn, id: string, work: () => void): readonly L
  * Tombstones for the other sides of a conflict that the edit settles. CouchDB's clients see the same ones. The log names only one
  * parent of a revision, so the other sides have to be ended explicitly. The log of a region does not need them.
  */
-export function loggedEnds(
-  { base, id, sides = [] }: DocumentEdit,
-  digest: Digest,
-): readonly LoggedRevision[] {
+export function loggedEnds({ base, id, sides = [] }: DocumentEdit, digest: Digest): readonly LoggedRevision[] {
   const ended = sides.filter((side) => side !== base);
   return ended.map((side) => {
     const revision = derivedTombstone(side, digest);

@@ -1,13 +1,6 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import {
-  arrival,
-  bodyValue,
-  collectChanges,
-  edit,
-  revisionOf,
-  write,
-} from '../../../test/support/memory-database.ts';
+import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
 import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
@@ -73,8 +66,7 @@ describe('Writes through a log', () => {
     const { ledger, log } = await opened();
     const { answer, entries } = log;
     const before = entries.length;
-    log.answer = (entry, rule) =>
-      ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
+    log.answer = (entry, rule) => ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
     const sides = Array.from({ length: 600 }, (_, n) => arrival('wide', 1, [`side${n}`]));
     await expect(ledger.insert(sides)).rejects.toMatchObject({ writeOutcome: 'unknown' });
     expect(entries.length - before).toBe(1);
@@ -179,9 +171,7 @@ describe('Writes through a log', () => {
   it('bring many small attachments to the disk of a replica together', async () => {
     const { ledger, log } = await opened();
     const contents = Array.from({ length: 200 }, (_, n) => Buffer.from(`content ${n}`));
-    const blobs = await Promise.all(
-      contents.map((content) => ledger.storeBlob(Readable.from([content]), 100)),
-    );
+    const blobs = await Promise.all(contents.map((content) => ledger.storeBlob(Readable.from([content]), 100)));
     const attachments = blobs.map((blob, n) => ({
       ...({ kind: 'stored', contentType: 'text/plain' } as const),
       name: `a${n}`,
@@ -234,8 +224,7 @@ describe('Writes through a log', () => {
   it('keep a document locked while a write of it is in the log, though it was not acknowledged in time', async () => {
     const { ledger, log } = await opened();
     const answer = log.answer;
-    log.answer = (entry, rule) =>
-      ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
+    log.answer = (entry, rule) => ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
     const late = ledger.edit([edit('x', { n: 1 })]);
     const next = ledger.edit([edit('x', { n: 2 })]);
     await expect(late).rejects.toMatchObject({ error: 'write_outcome_unknown' });
@@ -312,9 +301,9 @@ describe('Writes through a log', () => {
 describe('Databases of a group', () => {
   it('are created, configured and dropped by the log', async () => {
     const { leader, log } = await opened();
-    await expect(
-      leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack }),
-    ).rejects.toMatchObject({ status: 412 });
+    await expect(leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack })).rejects.toMatchObject({
+      status: 412,
+    });
     await leader.cluster.setReplication('ledger', {
       strategy: 'single-leader',
       ack: { ...ack, policy: 'async' },

@@ -29,11 +29,7 @@ import type { BlobContent } from '../../database/storage/blobs.ts';
 import { applyEdit, applyReplicated } from '../../database/writing/apply.ts';
 import { applyLate } from '../../database/writing/late-revision.ts';
 import { purgeInTurn } from '../../database/writing/local-writes.ts';
-import {
-  type Transaction,
-  type TransactionOutcome,
-  tryTransaction,
-} from '../../database/writing/transaction.ts';
+import { type Transaction, type TransactionOutcome, tryTransaction } from '../../database/writing/transaction.ts';
 import type { Turn } from '../../database/writing/turn.ts';
 import { whileRoom } from '../../database/writing/turn-cost.ts';
 import type { LocalWrite, WriteOptions, Writes } from '../../database/writing/writes.ts';
@@ -166,11 +162,7 @@ export class LoggedWrites implements Writes {
     });
   }
 
-  async #logEntry(
-    revisions: readonly LoggedRevision[],
-    options: WriteOptions,
-    unlock: () => void,
-  ): Promise<void> {
+  async #logEntry(revisions: readonly LoggedRevision[], options: WriteOptions, unlock: () => void): Promise<void> {
     const logging = async (): Promise<Logged> => {
       const ack = this.#context.ack();
       return this.#context.log.tryLog([this.#writeCommand(revisions, ack, options)], ack, options);
@@ -211,16 +203,14 @@ export class LoggedWrites implements Writes {
   insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
     const check = (turn: Turn, arrival: ReplicatedRevision): Checked => {
       const { lastSequence } = turn;
-      const marksHere = () =>
-        arrival.marks === undefined ? undefined : turn.marks(arrival.id, arrival.revision);
+      const marksHere = () => (arrival.marks === undefined ? undefined : turn.marks(arrival.id, arrival.revision));
       const marksBefore = marksHere();
       const { outcome, keptBy } =
         options.onOvertaken === undefined
           ? { outcome: applyReplicated(turn, arrival, this.#settings()), keptBy: undefined }
           : applyLate(turn, arrival, this.#settings());
       // A revision that is known already need not be logged again, unless it lacked its marks.
-      const isNews =
-        outcome.kind === 'written' && (turn.lastSequence > lastSequence || marksHere() !== marksBefore);
+      const isNews = outcome.kind === 'written' && (turn.lastSequence > lastSequence || marksHere() !== marksBefore);
       if (!isNews) return { outcome, logged: [] };
       if (keptBy !== undefined)
         options.onOvertaken?.({ id: arrival.id, revision: arrival.revision, keptBy: keptBy.revision });
@@ -230,9 +220,7 @@ export class LoggedWrites implements Writes {
       const namesParents = this.#context.region !== undefined || arrival.from === undefined;
       return {
         outcome,
-        logged: news.flatMap(({ id, revision, path }) =>
-          loggedRevision(turn, id, revision, path, namesParents),
-        ),
+        logged: news.flatMap(({ id, revision, path }) => loggedRevision(turn, id, revision, path, namesParents)),
       };
     };
     return this.#writeAll(revisions, options, check, (turn, part) => this.#withMerges(turn, part));
@@ -265,9 +253,7 @@ export class LoggedWrites implements Writes {
     const bytes = edits.reduce((sum, { body }) => sum + body.length, 0);
     const attempt = async () => {
       const leave = await log.roomFor(bytes, ack(), options);
-      return this.#locked(ids, () => this.#logTransaction(transaction, options), this.#answeredWhen).finally(
-        leave,
-      );
+      return this.#locked(ids, () => this.#logTransaction(transaction, options), this.#answeredWhen).finally(leave);
     };
     const first = edits.length === 0 ? undefined : await attempt();
     if (first?.kind === 'written' || first?.kind === 'repeated') return first;
@@ -276,10 +262,7 @@ export class LoggedWrites implements Writes {
     return attempt();
   }
 
-  async #logTransaction(
-    transaction: Transaction,
-    options: WriteOptions,
-  ): Promise<Worked<TransactionOutcome>> {
+  async #logTransaction(transaction: Transaction, options: WriteOptions): Promise<Worked<TransactionOutcome>> {
     const { log, reference: database } = this.#context;
     const ack = this.#context.ack();
     const { result, revisions } = this.#preview((turn) => {
@@ -291,11 +274,8 @@ export class LoggedWrites implements Writes {
       return { result, revisions };
     });
     // For a repetition, an empty entry shows which nodes have the earlier one.
-    const needsEntry =
-      revisions.length > 0 || (result.kind === 'repeated' && wantsMoreThanCommitted(ack, options));
-    const commands: Command[] = needsEntry
-      ? [{ kind: 'write', database, revisions, isTransaction: true }]
-      : [];
+    const needsEntry = revisions.length > 0 || (result.kind === 'repeated' && wantsMoreThanCommitted(ack, options));
+    const commands: Command[] = needsEntry ? [{ kind: 'write', database, revisions, isTransaction: true }] : [];
     return { result, logged: await log.tryLog(commands, ack, options) };
   }
 
@@ -502,8 +482,7 @@ export class LoggedWrites implements Writes {
     // The write is known already, so it is not logged again. An empty entry shows who has it: a node that has an entry has all
     // earlier ones.
     const isRepeated = news.length === 0 && checked.some(({ outcome }) => outcome.kind === 'written');
-    if (isRepeated && wantsMoreThanCommitted(ack, options))
-      commands.push(this.#writeCommand([], ack, options));
+    if (isRepeated && wantsMoreThanCommitted(ack, options)) commands.push(this.#writeCommand([], ack, options));
     return this.#context.log.tryLog(commands, ack, options);
   }
 

@@ -67,8 +67,7 @@ export class ChangedDatabases {
 
   /** Names at most `countMax` changed databases, and as many older ones. */
   since(known: StreamPosition | undefined, countMax: number): Changed {
-    const { after, through } =
-      known?.run === this.#run ? known : { after: this.#newest, through: this.#newest };
+    const { after, through } = known?.run === this.#run ? known : { after: this.#newest, through: this.#newest };
     const databases = new Map<string, number | undefined>();
     const entries = this.#entries;
     let next = this.#countThrough(through);

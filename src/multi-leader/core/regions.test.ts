@@ -44,30 +44,20 @@ test('of two groups of one region, the smaller one gives way, whoever looks', ()
   const n1 = inGroup('seoul', 'n1#a', 'n1');
   const others = inGroup('seoul', 'n2#b', 'n2', 'n3');
   expect(givesWay({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', others]]))).toBe(true);
-  expect(givesWay({ region: 'seoul', group: 'n2#b', members: ['n2', 'n3'] }, new Map([['n1', n1]]))).toBe(
-    false,
-  );
+  expect(givesWay({ region: 'seoul', group: 'n2#b', members: ['n2', 'n3'] }, new Map([['n1', n1]]))).toBe(false);
   // Two nodes were cut off from two others when they first started.
   const otherPair = inGroup('seoul', 'n3#b', 'n3', 'n4');
   const pair = inGroup('seoul', 'n1#a', 'n1', 'n2');
-  expect(givesWay({ region: 'seoul', group: 'n3#b', members: ['n3', 'n4'] }, new Map([['n1', pair]]))).toBe(
-    true,
-  );
-  expect(
-    givesWay({ region: 'seoul', group: 'n1#a', members: ['n1', 'n2'] }, new Map([['n3', otherPair]])),
-  ).toBe(false);
+  expect(givesWay({ region: 'seoul', group: 'n3#b', members: ['n3', 'n4'] }, new Map([['n1', pair]]))).toBe(true);
+  expect(givesWay({ region: 'seoul', group: 'n1#a', members: ['n1', 'n2'] }, new Map([['n3', otherPair]]))).toBe(false);
   const single = inGroup('seoul', 'n2#b', 'n2');
-  expect(givesWay({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', single]]))).toBe(
-    false,
-  );
+  expect(givesWay({ region: 'seoul', group: 'n1#a', members: ['n1'] }, new Map([['n2', single]]))).toBe(false);
   expect(givesWay({ region: 'seoul', group: 'n2#b', members: ['n2'] }, new Map([['n1', n1]]))).toBe(true);
 });
 
 test('a node that is being filled founds a group only if all others are empty, too', () => {
   const decide = (isEmpty: boolean) => {
-    const others = new Map([
-      ['n2', { region: 'seoul', group: undefined, members: [], leader: undefined, isEmpty }],
-    ]);
+    const others = new Map([['n2', { region: 'seoul', group: undefined, members: [], leader: undefined, isEmpty }]]);
     return decideRegion({ self: 'n1', region: 'seoul', others, isPatienceOver: true, isFilling: true }).kind;
   };
   expect([decide(true), decide(false)]).toEqual(['found', 'wait']);

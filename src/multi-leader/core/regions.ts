@@ -46,24 +46,15 @@ export type RegionDecision =
   | { readonly kind: 'wait'; readonly reason: string };
 
 /** What a node without a group does. */
-export function decideRegion({
-  isFilling,
-  isPatienceOver,
-  others,
-  region,
-  self,
-}: RegionFacts): RegionDecision {
+export function decideRegion({ isFilling, isPatienceOver, others, region, self }: RegionFacts): RegionDecision {
   const [best] = groupsOf(region, others);
   if (best !== undefined) return { kind: 'join', ...best };
   // The replicas of the founder become those of the region. In a new cluster they lack nothing.
   const isNewCluster = [...others.values()].every((standing) => standing?.isEmpty === true);
   if (isFilling === true && !isNewCluster) return { kind: 'wait', reason: 'this node is bootstrapping' };
   const silent = [...others].find(([, standing]) => standing === undefined);
-  if (silent !== undefined && !isPatienceOver)
-    return { kind: 'wait', reason: `${silent[0]} does not answer` };
-  const [first] = [...others]
-    .flatMap(([name, standing]) => (standing?.region === region ? [name] : []))
-    .sort();
+  if (silent !== undefined && !isPatienceOver) return { kind: 'wait', reason: `${silent[0]} does not answer` };
+  const [first] = [...others].flatMap(([name, standing]) => (standing?.region === region ? [name] : [])).sort();
   if (first === undefined) return { kind: 'wait', reason: `no other node is in ${region}` };
   return first < self ? { kind: 'wait', reason: `${first} founds the group` } : { kind: 'found' };
 }
@@ -88,9 +79,7 @@ export type KnownGroup = { readonly group: string; readonly members: readonly st
 function groupsOf(region: string, others: RegionFacts['others']): readonly KnownGroup[] {
   const known = [...others.values()].flatMap((standing) => {
     const { group, members = [] } = standing ?? {};
-    return group !== undefined && standing?.region === region && members.length > 0
-      ? [{ group, members }]
-      : [];
+    return group !== undefined && standing?.region === region && members.length > 0 ? [{ group, members }] : [];
   });
   return known.sort(compareGroups);
 }

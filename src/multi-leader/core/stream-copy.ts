@@ -64,9 +64,7 @@ export class Copy<Rows> {
 
   /** Whether `committed` is a place in the feed that the source has now. */
   get isConfirmed(): boolean {
-    return (
-      this.#end !== undefined && this.committed !== undefined && countAlike(this.committed.end, this.#end)
-    );
+    return this.#end !== undefined && this.committed !== undefined && countAlike(this.committed.end, this.#end);
   }
 
   get pending(): number {
@@ -142,9 +140,5 @@ function continues({ after, reach }: Batch<unknown>, received: Reach | undefined
 
 /** Only the source can compare places of different chapters. */
 function countAlike(one: Position, other: Position): boolean {
-  return (
-    one.incarnation === other.incarnation &&
-    one.chapter === other.chapter &&
-    one.logChapter === other.logChapter
-  );
+  return one.incarnation === other.incarnation && one.chapter === other.chapter && one.logChapter === other.logChapter;
 }

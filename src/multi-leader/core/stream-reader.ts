@@ -186,8 +186,7 @@ export class StreamReader<Rows> {
     if (former !== undefined) {
       this.#abandon(former);
       this.#copies.delete(database);
-      for (const queue of [this.#toRead, this.#toRetry, this.#toSaveLater, this.#toSave])
-        queue.delete(former);
+      for (const queue of [this.#toRead, this.#toRetry, this.#toSaveLater, this.#toSave]) queue.delete(former);
     }
     // The source may have told of the database before this replica was here, and does not tell again.
     const copy = this.#position && this.#open(database);
@@ -276,8 +275,7 @@ export class StreamReader<Rows> {
   #decide(copy: Copy<Rows>): void {
     const { batchesMax, batchesOfOneMax } = this.#options.pace;
     const hasFailed = this.#toRetry.has(copy);
-    const mayReceive = () =>
-      !hasFailed && copy.reading === undefined && copy.batches.length < batchesOfOneMax;
+    const mayReceive = () => !hasFailed && copy.reading === undefined && copy.batches.length < batchesOfOneMax;
     copy.mustRead ||= hasFailed;
     const batch = copy.takeNews();
     if (batch !== undefined && mayReceive() && this.#held.carried < batchesMax.carried)

@@ -17,10 +17,7 @@ import { CopiedDatabases } from '../stream/copied-databases.ts';
 import { StreamSource } from '../stream/source.ts';
 import { BaseGathering } from './gathering.ts';
 
-async function gatheringOf(
-  strategy: 'leaderless' | 'multi-leader',
-  fates: Parameters<typeof readerOf>[1] = [],
-) {
+async function gatheringOf(strategy: 'leaderless' | 'multi-leader', fates: Parameters<typeof readerOf>[1] = []) {
   const [base, ...others] = await Promise.all([0, 1, 2].map(() => liveNode(strategy, { pieceBytes: 40 })));
   for (const { databases, inbox } of others) {
     const copied = new CopiedDatabases(databases);
@@ -51,9 +48,7 @@ async function gatheringOf(
 /** The revisions, contents and local documents of a replica that the base lacks. */
 async function lackedBy(base: Database, other: Database): Promise<readonly string[]> {
   const { rows } = await collectChanges(other.changes({ since: '0', style: 'all_docs' }));
-  const lacked = [
-    ...base.revisionsDifference(new Map(rows.map(({ id, revisions }) => [id, revisions]))).keys(),
-  ];
+  const lacked = [...base.revisionsDifference(new Map(rows.map(({ id, revisions }) => [id, revisions]))).keys()];
   for (const leaf of rows.flatMap(({ id }) => base.readOpenRevisions(id, 'all')))
     for (const { blob } of leaf.kind === 'found' ? leaf.document.attachments : [])
       if (!base.blobs.isWhole(blob)) lacked.push(blob);
@@ -121,8 +116,7 @@ describe('the base of a switch', () => {
 
   it('puts an old revision of a forgotten document into quarantine, and goes on', async () => {
     const { base, close, ends, gathering, others } = await gatheringOf('leaderless');
-    for (const kind of ['edit', 'delete', 'forget'] as const)
-      await makeWrite(base, { kind, id: 'a', value: 1 });
+    for (const kind of ['edit', 'delete', 'forget'] as const) await makeWrite(base, { kind, id: 'a', value: 1 });
     await write(others[0]!, 'a', { at: 'a stand-in' });
     expect(await gathering.through(ends())).toBe(true);
     expect(base.read('a').kind).not.toBe('found');

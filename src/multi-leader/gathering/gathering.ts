@@ -99,12 +99,7 @@ class GatheredFeed {
   readonly #locals: Follower;
   #hasAllLocals = false;
 
-  constructor(
-    context: LiveReaderContext,
-    base: Base,
-    { incarnation, node }: FeedSource,
-    reach: Reach | undefined,
-  ) {
+  constructor(context: LiveReaderContext, base: Base, { incarnation, node }: FeedSource, reach: Reach | undefined) {
     const { clock, transport } = context;
     this.node = node;
     this.reach = reach;
@@ -140,9 +135,7 @@ class GatheredFeed {
 
   async through({ incarnation, place }: Position): Promise<boolean> {
     const caughtUp = await Promise.all([this.#revisions.catchUp(), this.#locals.catchUp()]);
-    return (
-      caughtUp.every(Boolean) && this.reach?.end.incarnation === incarnation && this.reach.place >= place
-    );
+    return caughtUp.every(Boolean) && this.reach?.end.incarnation === incarnation && this.reach.place >= place;
   }
 
   async stop(): Promise<void> {

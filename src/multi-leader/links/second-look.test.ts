@@ -30,8 +30,7 @@ test('nothing is looked for where nothing was passed over, and nothing twice tha
   expect(looks.look('calendar')).toBeUndefined();
   expect(begun).toEqual([]);
   tally.passedOver = 2;
-  for (let times = 0; times < 3; times += 1)
-    expect(looks.look('calendar')).toMatchObject({ isMissing: false });
+  for (let times = 0; times < 3; times += 1) expect(looks.look('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(1);
   begun[0]!.onPending(70);
   expect(looks.look('calendar')?.text).toContain('70 changes to go');

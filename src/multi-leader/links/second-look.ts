@@ -36,10 +36,7 @@ export class SecondLooks {
   readonly #context: Pick<StreamContext, 'copied' | 'onDefect'>;
   readonly #looks = new WeakMap<Database, Look>();
 
-  constructor(
-    stream: Pick<Stream, 'compareAgain' | 'progress'>,
-    context: Pick<StreamContext, 'copied' | 'onDefect'>,
-  ) {
+  constructor(stream: Pick<Stream, 'compareAgain' | 'progress'>, context: Pick<StreamContext, 'copied' | 'onDefect'>) {
     this.#stream = stream;
     this.#context = context;
   }
@@ -87,8 +84,7 @@ function shortageOf({ end, missing, pending, shown }: Look, database: string): S
     const toGo = pending === undefined ? '' : `, ${pending} changes to go`;
     return { text: `looks again for ${what}${toGo}`, isMissing: false };
   }
-  if (end.failure !== undefined)
-    return { text: `could not look again for ${what}: ${end.failure}`, isMissing: false };
+  if (end.failure !== undefined) return { text: `could not look again for ${what}: ${end.failure}`, isMissing: false };
   if (missing === 0) return undefined;
   const named = shown.map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
   const more = missing > shown.length ? `, and ${missing - shown.length} more` : '';

@@ -46,8 +46,7 @@ export async function beginMissed(
   group: Pick<Group, 'status'>,
   alone: AppliedLog['alone'],
 ): Promise<boolean> {
-  const lackingHere = () =>
-    [...databases.lacking].filter((name) => databases.replication(name).region !== undefined);
+  const lackingHere = () => [...databases.lacking].filter((name) => databases.replication(name).region !== undefined);
   const identities = lackingHere().map((name) => identityOf(databases, name));
   if (identities.length === 0) return false;
   const { members, term } = group.status();

@@ -24,8 +24,7 @@ export class MovingReplicas {
       const { movesInto: into, movesIntoIdentity: identity } = 'movesInto' in replication ? replication : {};
       if (into === undefined) return;
       this.#moves.set(name, { into, identity });
-      if (this.hasOwnWrites(name))
-        this.#lacked.set(into, (this.#lacked.get(into) ?? new Set<string>()).add(name));
+      if (this.hasOwnWrites(name)) this.#lacked.set(into, (this.#lacked.get(into) ?? new Set<string>()).add(name));
     });
   }
 

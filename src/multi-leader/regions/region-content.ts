@@ -77,11 +77,7 @@ export class RegionContent implements StateMachine, GroupContent {
     return name !== undefined && identityOf(databases, name) === identity;
   }
 
-  async #apply(
-    entries: readonly CommittedEntry[],
-    through: LogPosition,
-    isAwaited: () => boolean,
-  ): Promise<void> {
+  async #apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
     const { catalog, clusterApplied, log, store } = this.#context;
     const turns = new LogTurns({
       store,

@@ -76,9 +76,7 @@ export class RegionLinks {
       return {
         name,
         // Any of the nodes may lead the region, and then chooses by what it was told.
-        topology: standings.every((standing) => standing?.topology === first?.topology)
-          ? first?.topology
-          : undefined,
+        topology: standings.every((standing) => standing?.topology === first?.topology) ? first?.topology : undefined,
         passesOn: isGiving && standings.every((standing) => standing?.passesOn === true),
       };
     });
@@ -89,9 +87,7 @@ export class RegionLinks {
       log.info({ topology }, 'the region copies as its topology says again');
     this.#detour = reason;
     return neighbours
-      .filter(
-        (neighbour) => names.includes(neighbour.name) || !neighbour.isMember || this.#isWanted(neighbour),
-      )
+      .filter((neighbour) => names.includes(neighbour.name) || !neighbour.isMember || this.#isWanted(neighbour))
       .map(({ group, name, nodes }) =>
         group === undefined ? nodes[0]! : { ...this.#nodeOf(group, nodes), region: { name, group } },
       );

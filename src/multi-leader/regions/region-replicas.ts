@@ -37,10 +37,7 @@ export interface ReplicasContext {
   readonly catalog: Catalog;
 }
 
-type PulledReplication = Extract<
-  Replication,
-  { readonly strategy: 'multi-leader'; readonly identity: string }
->;
+type PulledReplication = Extract<Replication, { readonly strategy: 'multi-leader'; readonly identity: string }>;
 
 /** The cluster's multi-leader databases on this node. */
 function replicasHere({ catalog, databases }: Pick<ReplicasContext, 'catalog' | 'databases'>) {
@@ -97,9 +94,7 @@ export async function leaveRegion(
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
       const counted = placed.flatMap(({ number }) => withoutEntry(store, number));
       const kinds = [keyKinds.chapters, keyKinds.lacking];
-      const ofRegion = placed.flatMap(({ number }) =>
-        kinds.map((kind) => new DatabaseKeys(number).single(kind)),
-      );
+      const ofRegion = placed.flatMap(({ number }) => kinds.map((kind) => new DatabaseKeys(number).single(kind)));
       const gone = [...keys, ...ofRegion].map((key): Operation => ({ kind: 'delete', key }));
       await store.commit([...operations, ...counted, ...gone]);
       return true;
@@ -136,10 +131,7 @@ async function applyRest({ catalog, databases, store }: ReplicasContext, group: 
  * Applies the writes to a dropped database that the node has in the region's log only, before the database is set aside. The leader
  * acknowledges a write before it applies it, and the region's log skips a database that is gone.
  */
-export async function applyRestTo(
-  { databases, store }: Omit<ReplicasContext, 'catalog'>,
-  name: string,
-): Promise<void> {
+export async function applyRestTo({ databases, store }: Omit<ReplicasContext, 'catalog'>, name: string): Promise<void> {
   const replication = databases.replication(name);
   if (replication.region === undefined) return;
   const log = new AppliedLog({ store, group: regionGroup });
@@ -182,9 +174,7 @@ export async function arrangeRegion(
     here.get(offered.reference)?.replication.identity === offered.identity;
   const known = arrived.filter(isHere);
   const dropped = arrived.filter((database) => !isHere(database));
-  const numbers = new Map<DatabaseRef, number>(
-    known.map(({ number, offered }) => [offered.reference, number]),
-  );
+  const numbers = new Map<DatabaseRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
   const placed: PlacedDatabase[] = [];
   const settings: Operation[] = [];
   for (const [reference, { name, replication }] of here) {

@@ -158,10 +158,7 @@ test('the members of a region keep the same marks, and forget old branches only 
     await leader.insert([{ ...line, marks: `[${generation}]` }]);
     for (const database of [leader, follower])
       await until(() => expect(database.marksOf(line)).toBe(`[${generation}]`));
-    expect([follower.place, follower.history('busy', 100)]).toEqual([
-      leader.place,
-      leader.history('busy', 100),
-    ]);
+    expect([follower.place, follower.history('busy', 100)]).toEqual([leader.place, leader.history('busy', 100)]);
     return follower.read('busy', { revision: ended.revision }).kind === 'found';
   };
   expect(await keepsEndAt(50)).toBe(true);
@@ -219,9 +216,7 @@ test.each(['n1', 'n2'] as const)(
     expect(other?.group).toBe(one?.group);
     // If the empty node founds the new group, the other one brings its documents along.
     const { databases } = intact;
-    expect(databases.names().some((name) => bodyValue(databases.get(name), 'before') !== undefined)).toBe(
-      true,
-    );
+    expect(databases.names().some((name) => bodyValue(databases.get(name), 'before') !== undefined)).toBe(true);
     await write((one?.leader === wiped ? empty : intact).databases.get('notes'), 'after', {});
     for (const node of [intact, empty])
       await until(() => expect(bodyValue(node.databases.get('notes'), 'after')).toEqual({}));

@@ -27,12 +27,7 @@ import type { CommandLog } from '../../log/writes/command-log.ts';
 import { catalogAck } from '../../log/writes/command-log.ts';
 import { LoggedWrites } from '../../log/writes/logged-writes.ts';
 import { isFilling, mayPull, type RegionPlace } from '../../replication/wholeness.ts';
-import type {
-  ClusterMember,
-  ClusterStatus,
-  LeaderServices,
-  RegionServices,
-} from '../../services/services.ts';
+import type { ClusterMember, ClusterStatus, LeaderServices, RegionServices } from '../../services/services.ts';
 import { decideRegion, givesWay, hasGroup, type KnownGroup, type RegionStanding } from '../core/regions.ts';
 import type { LinkedPeer } from '../links/linked-peer.ts';
 import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
@@ -294,14 +289,11 @@ export class Region implements RegionServices {
     const voters = members.filter(({ kind }) => kind === 'voter');
     const others = this.others();
     // A link tells of a stopped process sooner than the next round of questions.
-    const answers = (name: string) =>
-      this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
+    const answers = (name: string) => this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
     return {
       group,
       voters: voters.map(({ name }) => name),
-      answering: voters.flatMap(({ id, name }) =>
-        answers(name) && others.get(name)?.id === id ? [name] : [],
-      ),
+      answering: voters.flatMap(({ id, name }) => (answers(name) && others.get(name)?.id === id ? [name] : [])),
       leader: this.standing().leader,
     };
   }
@@ -354,9 +346,7 @@ export class Region implements RegionServices {
       standing?.group === record.group && standing.members.length > 0;
     const haveLeft = record.through.every(
       (name) =>
-        name === this.#context.self ||
-        this.#isGivenUp(name) ||
-        (this.isPresent(name) && !isInGroup(others.get(name))),
+        name === this.#context.self || this.#isGivenUp(name) || (this.isPresent(name) && !isInGroup(others.get(name))),
     );
     if (awaitsAdmission && haveLeft) return true;
     return !founded && this.#context.clock.monotonic() - since >= strandedMs;
@@ -445,8 +435,7 @@ export class Region implements RegionServices {
    * cluster's log may have to bring some of them first, and for that the node needs the others.
    */
   async #isRestKnown(): Promise<boolean> {
-    if (!this.#context.transport.takesPeers || !(await lacksDatabases(this.#replicas, regionGroup)))
-      return true;
+    if (!this.#context.transport.takesPeers || !(await lacksDatabases(this.#replicas, regionGroup))) return true;
     if (await succeeds(this.#open.group.readBarrier())) return true;
     this.#tell('the node has writes of its former region to databases that the cluster has to name first');
     return false;
@@ -475,8 +464,7 @@ export class Region implements RegionServices {
     if (group.standing().leader !== undefined) return false;
     // This node may have been away, and know old members only.
     const isLed = [...this.others()].some(
-      ([name, standing]) =>
-        this.isPresent(name) && standing?.group === record.group && standing.leader !== undefined,
+      ([name, standing]) => this.isPresent(name) && standing?.group === record.group && standing.leader !== undefined,
     );
     const voters = group.status().members.filter(({ kind }) => kind === 'voter');
     const departed = this.#departed(membership);
@@ -513,9 +501,7 @@ export class Region implements RegionServices {
           this.isPresent(node) && standing?.group === record.group ? [node] : [],
         ),
       arriving: () =>
-        [...this.others().keys()].filter(
-          (node) => isExpected(node) && this.isPresent(node) && this.#isMember(node),
-        ),
+        [...this.others().keys()].filter((node) => isExpected(node) && this.isPresent(node) && this.#isMember(node)),
       askMembership: async (node) => this.#standings.membershipAt(node),
       clusterApplied: (index) => this.#clusterApplied(index),
       replicated: this.#replicated,

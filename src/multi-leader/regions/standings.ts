@@ -96,8 +96,7 @@ export class Standings extends BackgroundTask {
     );
     // A silent node may have taken documents since its last answer.
     for (const [name, standing] of this.#known)
-      if (!present.has(name) && standing.isEmpty === true)
-        this.#known.set(name, { ...standing, isEmpty: false });
+      if (!present.has(name) && standing.isEmpty === true) this.#known.set(name, { ...standing, isEmpty: false });
     this.#present = present;
     const silent = this.#context.peers().filter(({ name }) => !present.has(name));
     this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? askedAt]));

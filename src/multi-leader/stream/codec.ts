@@ -7,12 +7,7 @@
  */
 
 import { positionFields } from '../../cluster/position-fields.ts';
-import {
-  type PreparedRevision,
-  prepareRevision,
-  readRevision,
-  writeRevision,
-} from '../../cluster/revision-bytes.ts';
+import { type PreparedRevision, prepareRevision, readRevision, writeRevision } from '../../cluster/revision-bytes.ts';
 import type { WholeRevision } from '../../database/reading/whole-documents.ts';
 import { type Codec, type JsonShape, json, type ValueOf } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';

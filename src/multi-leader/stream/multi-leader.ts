@@ -58,8 +58,7 @@ export class MultiLeader implements Strategy {
         try {
           for await (const copy of copiesAt({ source, database }, { replica, ids, signal })) {
             const others = revisions.get(copy.id) ?? [];
-            if (others.every(({ revision }) => revision !== copy.revision))
-              revisions.set(copy.id, [...others, copy]);
+            if (others.every(({ revision }) => revision !== copy.revision)) revisions.set(copy.id, [...others, copy]);
           }
         } catch (error) {
           if (isDefect(error, signal)) throw error;

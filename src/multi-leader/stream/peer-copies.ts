@@ -37,8 +37,7 @@ async function withContents(
   for (const one of document.attachments) {
     const { contentType, name, revpos } = one;
     const known = here.find((stub) => isSame(stub, one) && database.blobs.isWhole(stub.blob));
-    const blob =
-      known ?? (await database.blobs.store(checkedContent(one, signal), limits.attachmentBytesMax));
+    const blob = known ?? (await database.blobs.store(checkedContent(one, signal), limits.attachmentBytesMax));
     const { digest, length } = blob;
     attachments.push({
       kind: 'stored',

@@ -115,8 +115,7 @@ function carriedOf(
     if (bytes > bytesMax * carriedShareMax) return undefined;
     carried.push(revision);
   }
-  const isNew = ({ stamp }: WholeRevision) =>
-    stamp !== undefined && !bodiesExceptOf.includes(authorOf(stamp).node);
+  const isNew = ({ stamp }: WholeRevision) => stamp !== undefined && !bodiesExceptOf.includes(authorOf(stamp).node);
   return bodiesExceptOf.length === 0 || carried.some(isNew) ? carried : undefined;
 }
 
@@ -141,8 +140,7 @@ export async function readRevisions(
     const [id, revision] = leaves[answered]!;
     try {
       for (const leaf of database.openRevisions(id, [revision], { latest: true, path: true, last }))
-        if (leaf.kind === 'found')
-          writer.carry(wholeRevision(leaf.document, database.marksOf(leaf.document)));
+        if (leaf.kind === 'found') writer.carry(wholeRevision(leaf.document, database.marksOf(leaf.document)));
     } catch (error) {
       if (!(error instanceof TercetError && isLost(error))) throw error;
       failed.push({ id, revision, reason: error.reason });
@@ -155,11 +153,7 @@ export async function readRevisions(
   return { json: { answered, failed }, parts: writer.endPart() };
 }
 
-export async function readContent(
-  database: Database,
-  blob: string,
-  start: number,
-): Promise<Answer<'streamContent'>> {
+export async function readContent(database: Database, blob: string, start: number): Promise<Answer<'streamContent'>> {
   const chunks = database.readBlob(blob, { start, end: start + fetchedBytesMax });
   const parts: Uint8Array[] = [];
   try {

@@ -6,14 +6,7 @@ import { type PeerRequester, requestPeer, type TypedMessage } from '../../peers/
 import { ContentFault, type Refusal } from '../../replicator/endpoint.ts';
 import { Room } from '../../runtime/room.ts';
 import type { Batch, News, Reach } from '../core/stream-model.ts';
-import {
-  type Answer,
-  decodeLeaves,
-  fetchedBytesMax,
-  type Questions,
-  type Rows,
-  streamMessages,
-} from './codec.ts';
+import { type Answer, decodeLeaves, fetchedBytesMax, type Questions, type Rows, streamMessages } from './codec.ts';
 
 /** The answers with revisions, and those with contents, that may be on their way for all databases together. */
 const fetchedAtOnce = 8;
@@ -85,9 +78,7 @@ export class RemoteSource {
       for (; start < length && asked.length < fetchedAtOnce / 2; start += fetchedBytesMax) {
         const bytes = Math.min(fetchedBytesMax, length - start);
         const request = { database, blob, start };
-        const piece = fetchWithin(this.#contentsRoom, bytes, () =>
-          this.#ask(streamMessages.streamContent, request),
-        );
+        const piece = fetchWithin(this.#contentsRoom, bytes, () => this.#ask(streamMessages.streamContent, request));
         // The first piece that fails ends the content with its error. Later ones are then never awaited.
         piece.catch(() => undefined);
         asked.push(piece);
@@ -106,11 +97,7 @@ export class RemoteSource {
   }
 }
 
-async function fetchWithin<Fetched>(
-  room: Room,
-  bytes: number,
-  fetch: () => Promise<Fetched>,
-): Promise<Fetched> {
+async function fetchWithin<Fetched>(room: Room, bytes: number, fetch: () => Promise<Fetched>): Promise<Fetched> {
   // Tiny contents count as larger ones, because the transport limits the number of open requests.
   const leave = await room.enter(Math.max(bytes, fetchedBytesMax / 16));
   return fetch().finally(leave);

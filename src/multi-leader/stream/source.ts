@@ -12,15 +12,7 @@ import { ChangedDatabases } from '../core/changed-databases.ts';
 import type { DatabaseNews } from '../core/stream-model.ts';
 import { type Answer, type Questions, streamMessages } from './codec.ts';
 import type { CopiedDatabases } from './copied-databases.ts';
-import {
-  type BatchWish,
-  confirms,
-  endOf,
-  type ReadBatch,
-  readBatch,
-  readContent,
-  readRevisions,
-} from './reading.ts';
+import { type BatchWish, confirms, endOf, type ReadBatch, readBatch, readContent, readRevisions } from './reading.ts';
 
 const waitMsMax = 10_000;
 const databasesInNewsMax = 256;

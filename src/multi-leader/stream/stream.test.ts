@@ -68,9 +68,7 @@ const transport: StreamContext['transport'] = {
     asked.push(kind);
     await beforeAnswer(kind);
     return Promise.resolve(inbox.onRequest('n2', kind, joined(bytes))).catch((error: unknown) => {
-      throw error instanceof PeerRefusal
-        ? new PeerRequestError('refused', 'not_delivered', error.message)
-        : error;
+      throw error instanceof PeerRefusal ? new PeerRequestError('refused', 'not_delivered', error.message) : error;
     });
   },
 };
@@ -157,9 +155,7 @@ test('histories, conflicts, merges, deletions, stamps and large documents arrive
   await write(from, 'larger', { text: 'y'.repeat(1_600_000) });
   await attach(from, 'empty', Buffer.alloc(0));
   await from.insert([...sidesOf('conflict'), ...sidesOf('merged')]);
-  await from.edit([
-    { ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) },
-  ]);
+  await from.edit([{ ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) }]);
   startStream();
   await untilSaved('notes');
   for (const id of ['한글', 'gone', 'large', 'larger', 'empty', 'conflict', 'merged'])
@@ -216,8 +212,7 @@ test('an import arrives while the attachment of another database hangs, and that
   const content = randomBytes(5_500_000);
   const blob = await attach(photos, 'cat', content);
   const hanging: ((error: Error) => void)[] = [];
-  beforeAnswer = (kind) =>
-    kind === streamContent.kind ? new Promise((_, fail) => hanging.push(fail)) : undefined;
+  beforeAnswer = (kind) => (kind === streamContent.kind ? new Promise((_, fail) => hanging.push(fail)) : undefined);
   startStream();
   await until(() => expect(hanging).not.toEqual([]));
   await notes.edit(Array.from({ length: 2_000 }, (_, n) => edit(`note-${n}`, { n })));
@@ -378,9 +373,7 @@ describe.each([
     const [from, to] = await createBoth('notes');
     await from.insert([...sidesOf('conflict'), ...sidesOf('merged')]);
     await from.edit(Array.from({ length: 4_500 }, (_, n) => edit(`${n}`.padEnd(900, '-'), {})));
-    await from.edit([
-      { ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) },
-    ]);
+    await from.edit([{ ...edit('merged', {}, '2-right'), sides: sidesOf('merged').map(({ revision }) => revision) }]);
     await attach(from, 'photo', Buffer.from('a cat'));
     const ids = ['conflict', 'merged', 'photo'];
     const { revisions, silent } = await copiesOf(to, [...ids, 'unknown']);

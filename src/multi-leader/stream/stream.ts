@@ -149,8 +149,7 @@ export class Stream {
   async #do(effect: Task): Promise<Event> {
     const { checkpointIdOf, onRefused } = this.#context;
     const { task } = effect;
-    if (effect.kind === 'read')
-      return { kind: 'read', task, batch: await this.#source.batch(effect.question) };
+    if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.question) };
     const replica = this.#replica(effect.database);
     if (effect.kind === 'save') {
       await writeCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);

@@ -46,8 +46,7 @@ export async function writeBatch(writing: Writing): Promise<Tally> {
     pauses,
     source: { fetchDocuments: (wanted) => fetchDocuments(writing, batch.reach.end, wanted) },
     target: {
-      writeDocuments: (documents) =>
-        writeDocuments(replica, documents, { author: undefined, isGathered, signal }),
+      writeDocuments: (documents) => writeDocuments(replica, documents, { author: undefined, isGathered, signal }),
     },
     onRefused: (refusal) => {
       tally.passedOver += 1;
@@ -100,9 +99,7 @@ export async function* fetchDocuments(
   wanted: WantedRevisions,
 ): AsyncIterable<FetchedChunk> {
   const { database, source } = remote;
-  const leaves = [...wanted].flatMap(([id, revisions]) =>
-    revisions.map((revision) => [id, revision] as const),
-  );
+  const leaves = [...wanted].flatMap(([id, revisions]) => revisions.map((revision) => [id, revision] as const));
   for await (const { failed, revisions } of source.revisions({ database, end, leaves }))
     yield chunkOf(revisions, failed, remote);
 }

@@ -42,8 +42,7 @@ const rules = {
   diskFailed: disks('disk_failure'),
   openFiles: disks('too_many_open_files'),
   late: ({ silent }) => silent.every(({ late }) => late) && some(silent),
-  founding: ({ asked, silent, view }) =>
-    view.nodes.length === 0 && !asked.cluster.disk && some(silent, asked.name),
+  founding: ({ asked, silent, view }) => view.nodes.length === 0 && !asked.cluster.disk && some(silent, asked.name),
   onlyWitnesses: (situation) =>
     situation.answering.every(({ cluster }) => cluster.kind === 'witness') && some(situation.silent),
   minority: (situation) => {
@@ -69,8 +68,7 @@ const rules = {
     return some(silent.filter(isReachedByOthers), asked.name) ?? cuts.find(Boolean);
   },
   notAppointed: (situation) =>
-    lacksLeader(situation) &&
-    situation.view.leader_choice === 'appointed' && { nodes: [], other: furthest(situation) },
+    lacksLeader(situation) && situation.view.leader_choice === 'appointed' && { nodes: [], other: furthest(situation) },
   leaderSilent: (situation) => {
     const last = situation.view.epochs.at(-1)?.leader.replace(/#.*/, '');
     return lacksLeader(situation) && some(situation.silent.filter(({ name }) => name === last));

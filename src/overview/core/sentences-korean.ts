@@ -97,14 +97,8 @@ export const korean: Sentences = {
       `${nodes} 노드의 리더 없는 복제본이 제거된 소유 노드를 기다립니다.`,
       '그 자리를 대신할 노드를 추가하세요.',
     ],
-    filling: ({ nodes }) => [
-      `${nodes} 노드가 데이터를 따라잡는 중입니다.`,
-      '끝날 때까지 다른 노드를 끄지 마세요.',
-    ],
-    idle: ({ nodes }) => [
-      `${nodes} 노드가 클러스터에 참여하지 않고 있습니다.`,
-      '계속되면 노드의 로그를 확인하세요.',
-    ],
+    filling: ({ nodes }) => [`${nodes} 노드가 데이터를 따라잡는 중입니다.`, '끝날 때까지 다른 노드를 끄지 마세요.'],
+    idle: ({ nodes }) => [`${nodes} 노드가 클러스터에 참여하지 않고 있습니다.`, '계속되면 노드의 로그를 확인하세요.'],
     unreachable: ({ databases, nodes, only }) => [
       `${databases} 데이터베이스의 어느 복제본에도 닿지 못합니다.`,
       `${nodes} 노드를 되살리세요. 제거한 노드라면 \`tercet node add\` 명령으로 다시 추가하세요. 디스크를 잃었다면 ${replacing(only)}`,
@@ -152,10 +146,7 @@ export const korean: Sentences = {
       `노드마다 리더를 정하는 방식이 다릅니다(${other}).`,
       '모든 노드를 같은 `--leader-choice`로 시작하세요.',
     ],
-    detour: ({ other }) => [
-      `리전 간 복제가 토폴로지를 따르지 않습니다(${other}).`,
-      '`--topology`를 확인하세요.',
-    ],
+    detour: ({ other }) => [`리전 간 복제가 토폴로지를 따르지 않습니다(${other}).`, '`--topology`를 확인하세요.'],
     leftBehind: ({ nodes }) => [
       `클러스터가 ${nodes} 노드 없이 운영되고 있습니다.`,
       '노드를 다시 시작하거나, 돌아오지 않을 노드는 제거하세요.',
@@ -164,10 +155,7 @@ export const korean: Sentences = {
       `투표 노드가 하나도 멈추면 안 되는 상태이고, ${nodes} 노드에는 투표권이 없습니다.`,
       '투표 노드가 셋이면 장애 하나를 견딥니다. `tercet node promote` 명령을 참고하세요.',
     ],
-    versionsDiffer: ({ other }) => [
-      `노드마다 버전이 다릅니다(${other}).`,
-      '한 노드씩 업그레이드를 마치세요.',
-    ],
+    versionsDiffer: ({ other }) => [`노드마다 버전이 다릅니다(${other}).`, '한 노드씩 업그레이드를 마치세요.'],
   },
   unreached: {
     what: '이 페이지에서 닿는 노드가 없습니다.',
@@ -188,8 +176,7 @@ export const korean: Sentences = {
   apart: '양쪽은 서로 복제하지 않습니다.',
   noWrites: (nodes) => `${nodes} 노드에는 아무것도 저장할 수 없습니다.`,
   noLeader: '단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.',
-  noLeaderAt: (node) =>
-    `${node} 노드를 통해서는 단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.`,
+  noLeaderAt: (node) => `${node} 노드를 통해서는 단일 리더 데이터베이스의 쓰기와 선형화 읽기가 되지 않습니다.`,
   multiLeaderWrites: (node) => `다중 리더 데이터베이스에는 ${node} 노드를 통해 계속 쓸 수 있습니다.`,
   noRegionLeader: (regions) => `${regions} 리전에서 다중 리더 데이터베이스의 리더에 닿지 못합니다.`,
   more: (count) => ` 외 ${count}개`,

@@ -23,10 +23,7 @@ const replacing = (only: string | undefined) =>
 const election = 'An election takes seconds. If it lasts, check the load and the network.';
 
 const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, action: string]>> = {
-  removed: ({ nodes }) => [
-    `${nodes} was removed from the cluster.`,
-    'Stop the node, or add it again at a member.',
-  ],
+  removed: ({ nodes }) => [`${nodes} was removed from the cluster.`, 'Stop the node, or add it again at a member.'],
   split: (named) => [
     `${is(named)} in another cluster than ${named.other}.`,
     'Keep the data of one side: copy the rest to it, and start the other side with empty directories.',
@@ -104,10 +101,7 @@ const causes: Readonly<Record<Cause, (named: Named) => readonly [what: string, a
     'Add a node that takes its place.',
   ],
   filling: (named) => [`${is(named)} catching up.`, 'Stop no other node until that is done.'],
-  idle: (named) => [
-    `${is(named)} not taking part in the cluster.`,
-    "If that lasts, the node's log says why.",
-  ],
+  idle: (named) => [`${is(named)} not taking part in the cluster.`, "If that lasts, the node's log says why."],
   unreachable: ({ databases, nodes, only }) => [
     `No copy of ${databases} is in reach.`,
     `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run ${replacing(only)}.`,
@@ -175,9 +169,7 @@ export const english = {
     action: 'Check the node and your network. The page keeps trying.',
   },
   well: (count: number, leader: string): string =>
-    count === 1
-      ? `All is well: ${leader} runs alone.`
-      : `All is well: ${count} nodes answer, and ${leader} leads.`,
+    count === 1 ? `All is well: ${leader} runs alone.` : `All is well: ${count} nodes answer, and ${leader} leads.`,
   writes: 'All databases take writes.',
   writesAt: (nodes: string) => `All databases take writes through ${nodes}.`,
   hasLeader: 'The cluster has a leader.',
@@ -188,8 +180,7 @@ export const english = {
   apart: 'The two sides do not replicate.',
   noWrites: (nodes: string) => `No write can be stored on ${nodes}.`,
   noLeader: 'Single-leader databases take no writes or linearizable reads.',
-  noLeaderAt: (node: string) =>
-    `Single-leader databases take no writes or linearizable reads through ${node}.`,
+  noLeaderAt: (node: string) => `Single-leader databases take no writes or linearizable reads through ${node}.`,
   multiLeaderWrites: (node: string) => `Multi-leader databases still take writes through ${node}.`,
   noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
   more: (count: number) => ` and ${count} more`,

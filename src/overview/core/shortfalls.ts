@@ -18,14 +18,7 @@ import { type AnsweringNode, namesOf, type Situation, situationOf } from './situ
  * - `restoring`: a restore is running or was interrupted.
  * - `lost`: all copies were lost, and the database has not been replaced since.
  */
-type ShortfallKind =
-  | 'unreachable'
-  | 'unreadable'
-  | 'few_copies'
-  | 'one_copy'
-  | 'local'
-  | 'restoring'
-  | 'lost';
+type ShortfallKind = 'unreachable' | 'unreadable' | 'few_copies' | 'one_copy' | 'local' | 'restoring' | 'lost';
 
 interface Shortfall extends SomeDatabases {
   /** The owners that do not answer for these databases. */
@@ -97,9 +90,7 @@ function latestOf<Key extends keyof Health>(answering: readonly AnsweringNode[],
 
 function fillingOn(answering: readonly AnsweringNode[], node: string, { owners, r, wanted }: Placement) {
   const own = answering.find(({ name }) => name === node)?.health?.placements;
-  const same = own?.find(
-    (each) => each.owners.join() === owners.join() && each.r === r && each.wanted === wanted,
-  );
+  const same = own?.find((each) => each.owners.join() === owners.join() && each.r === r && each.wanted === wanted);
   return same?.filling ?? none;
 }
 
@@ -124,9 +115,7 @@ function onOneNode(answering: readonly AnsweringNode[]): Shortfall {
   return locals
     .map(({ databases, names }) => {
       const own = names.filter((name) => told.indexOf(name) === told.lastIndexOf(name));
-      return own.length === 0
-        ? none
-        : { ...none, names: own, databases: databases - names.length + own.length };
+      return own.length === 0 ? none : { ...none, names: own, databases: databases - names.length + own.length };
     })
     .reduce(joined, none);
 }

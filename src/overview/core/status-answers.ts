@@ -47,10 +47,7 @@ export interface ShownCluster {
   }[];
   /** How writes are acknowledged, by database. */
   readonly acknowledgement: Readonly<
-    Record<
-      string,
-      { readonly ack: string; readonly followers?: number | string; readonly on_timeout: string }
-    >
+    Record<string, { readonly ack: string; readonly followers?: number | string; readonly on_timeout: string }>
   >;
   /** The number of those databases, also of those that `limit` left out. */
   readonly acknowledgement_total: number;

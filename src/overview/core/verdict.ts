@@ -110,9 +110,7 @@ function incompleteOf(shortfalls: Shortfalls, words: Sentences): readonly string
 function singleCopiesOf(shortfalls: Shortfalls, words: Sentences): readonly string[] {
   return (['one_copy', 'local'] as const)
     .filter((kind) => shortfalls[kind].databases > 0)
-    .map((kind) =>
-      words.singleCopy[kind](listed(shortfalls[kind], words.more), onlyNameOf(shortfalls[kind])),
-    );
+    .map((kind) => words.singleCopy[kind](listed(shortfalls[kind], words.more), onlyNameOf(shortfalls[kind])));
 }
 
 /** The writes that go on without a leader of the cluster. */
@@ -127,9 +125,7 @@ function freedomOf(situation: Situation, words: Sentences): string {
   const { answering, catalog, group } = situation;
   if (catalog === undefined) return words.hasLeader;
   const keepers = answering.filter(({ cluster }) => cluster.kind !== 'witness');
-  const ready = writersIn(situation).filter(
-    ({ cluster }) => !cluster.filling && cluster.leader === group.leader,
-  );
+  const ready = writersIn(situation).filter(({ cluster }) => !cluster.filling && cluster.leader === group.leader);
   if (ready.length === 0) return words.hasLeader;
   const writes = ready.length < keepers.length ? words.writesAt(namesOf(ready).join(', ')) : words.writes;
   return group.spare === 0 && group.missing.length > 0 ? `${writes} ${words.noSpare}` : writes;

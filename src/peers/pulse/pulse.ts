@@ -78,8 +78,7 @@ export class Pulse {
     const dials = this.#isOver ? [] : this.#options.dials();
     if (dials.length === 0) return;
     this.#thread.ask({ dials, authorities: trust?.().authorities }).catch((error: unknown) => {
-      if (!this.#isOver)
-        log.warn({ err: error }, 'no heartbeat: peers notice a power loss of this node later');
+      if (!this.#isOver) log.warn({ err: error }, 'no heartbeat: peers notice a power loss of this node later');
       this.#isOver = true;
     });
   }

@@ -21,9 +21,7 @@ export function coveringOf(fields: readonly string[], selector: JsonObject): Cov
   if (!read.every((field) => fields.includes(field))) return undefined;
   const covering = read.map((field) => ({ path: parseFieldPath(field), place: fields.indexOf(field) }));
   const isInside = covering.some(({ path }) =>
-    covering.some(
-      ({ path: other }) => other.length > path.length && path.every((part, at) => other[at] === part),
-    ),
+    covering.some(({ path: other }) => other.length > path.length && path.every((part, at) => other[at] === part)),
   );
   return isInside ? undefined : covering;
 }

@@ -78,11 +78,7 @@ export function isPoint({ high, low }: Interval): boolean {
 }
 
 function operatorIntervals(
-  {
-    argument,
-    field,
-    operator,
-  }: { readonly argument: unknown; readonly field: string; readonly operator: string },
+  { argument, field, operator }: { readonly argument: unknown; readonly field: string; readonly operator: string },
   order: ValueOrder,
 ): Intervals {
   switch (operator) {
@@ -99,8 +95,7 @@ function operatorIntervals(
       // An index sorts ids like all other strings, but operators compare them by code units.
       if (field === '_id' && order === 'collated') return everything;
       // In this comparison any other type comes before all ids.
-      if (order === 'code_units' && typeof argument !== 'string')
-        return operator.startsWith('$g') ? everything : [];
+      if (order === 'code_units' && typeof argument !== 'string') return operator.startsWith('$g') ? everything : [];
       return [comparison(operator, argument)];
     case '$beginsWith':
       return [beginning(argument as string, order)];
@@ -152,8 +147,7 @@ function asStored(value: unknown): unknown {
 
 function comparing(order: ValueOrder): Compare {
   if (order === 'collated') return compareCollated;
-  return (a, b) =>
-    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b);
+  return (a, b) => (typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b));
 }
 
 function common(some: Intervals, others: Intervals, order: ValueOrder): Intervals {
@@ -165,8 +159,7 @@ function common(some: Intervals, others: Intervals, order: ValueOrder): Interval
     const one = some[a]!;
     const other = others[b]!;
     const low = compare(one.low, other.low) >= 0 ? one.low : other.low;
-    const endsFirst =
-      other.high === undefined || (one.high !== undefined && compare(one.high, other.high) <= 0);
+    const endsFirst = other.high === undefined || (one.high !== undefined && compare(one.high, other.high) <= 0);
     const { high } = endsFirst ? one : other;
     if (high === undefined || compare(low, high) <= 0) found.push({ low, high });
     if (endsFirst) a += 1;
@@ -183,10 +176,7 @@ function merged(intervals: Intervals, order: ValueOrder): Intervals {
     const before = found.at(-1);
     if (before === undefined || (before.high !== undefined && compare(before.high, interval.low) < 0)) {
       found.push(interval);
-    } else if (
-      before.high !== undefined &&
-      (interval.high === undefined || compare(before.high, interval.high) < 0)
-    ) {
+    } else if (before.high !== undefined && (interval.high === undefined || compare(before.high, interval.high) < 0)) {
       found[found.length - 1] = { low: before.low, high: interval.high };
     }
   }

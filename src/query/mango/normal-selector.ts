@@ -53,8 +53,7 @@ function normalMember(name: string, argument: unknown, place: Place): JsonObject
   if (!name.startsWith('$')) {
     return normalCondition(argument, { ...place, field: field === '' ? name : `${field}.${name}` });
   }
-  const each = (inside: Place) =>
-    (argument as readonly unknown[]).map((item) => normalCondition(item, inside));
+  const each = (inside: Place) => (argument as readonly unknown[]).map((item) => normalCondition(item, inside));
   switch (name) {
     case '$and':
       return negated ? { $or: each(place) } : { $and: each(place) };

@@ -53,9 +53,7 @@ function idsOfScan({ index: { fields }, ranges }: IndexScan, documents: readonly
 function isAmong(id: string, intervals: Intervals): boolean {
   const compare = (a: unknown, b: unknown) =>
     typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b);
-  return intervals.some(
-    ({ high, low }) => compare(id, low) >= 0 && (high === undefined || compare(id, high) <= 0),
-  );
+  return intervals.some(({ high, low }) => compare(id, low) >= 0 && (high === undefined || compare(id, high) <= 0));
 }
 
 function candidates(query: Wanted, indexes: readonly FieldIndex[], documents: readonly Document[]): string[] {
@@ -138,10 +136,7 @@ describe('a normal selector', () => {
     [{ a: 1 }, { a: { $eq: 1 } }],
     [{ a: { b: 1, c: 2 } }, { $and: [{ 'a.b': { $eq: 1 } }, { 'a.c': { $eq: 2 } }] }],
     [{ $not: { a: { $gt: 1 } } }, { a: { $lte: 1 } }],
-    [
-      { $nor: [{ a: 1 }, { b: { $regex: 'x' } }] },
-      { $and: [{ a: { $ne: 1 } }, { b: { $not: { $regex: 'x' } } }] },
-    ],
+    [{ $nor: [{ a: 1 }, { b: { $regex: 'x' } }] }, { $and: [{ a: { $ne: 1 } }, { b: { $not: { $regex: 'x' } } }] }],
     [{}, {}],
   ])('of %j is %j, as in CouchDB', (selector, normal) => {
     expect(normalSelector(selector)).toEqual(normal);
@@ -218,9 +213,7 @@ describe('a plan', () => {
   it('reads everything rather than sort thousands of values or plan hundreds of alternatives', () => {
     const many = Array.from({ length: 10_001 }, (_, number) => number);
     expect(planOf({ a: { $in: many } }, [a])).toMatchObject({ ranges: [{ low: [], high: [] }] });
-    const alternatives = many
-      .slice(0, 101)
-      .map((number) => (number % 2 === 0 ? { a: number } : { b: number }));
+    const alternatives = many.slice(0, 101).map((number) => (number % 2 === 0 ? { a: number } : { b: number }));
     expect(planOf({ $or: alternatives.slice(1) }, [a, b])).toMatchObject({ kind: 'union' });
     expect(planOf({ $or: alternatives }, [a, b])).toMatchObject({ kind: 'documents' });
   });

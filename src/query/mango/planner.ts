@@ -79,9 +79,7 @@ export function planQuery(wanted: Wanted, indexes: readonly FieldIndex[]): Plan 
 }
 
 export function isNamed({ design, name }: FieldIndex, wanted: IndexName | undefined): boolean {
-  return (
-    wanted !== undefined && design === wanted.design && (wanted.name === undefined || name === wanted.name)
-  );
+  return wanted !== undefined && design === wanted.design && (wanted.name === undefined || name === wanted.name);
 }
 
 export function unfitness({ selector, sort, useIndex }: Wanted, index: FieldIndex): Unfit | undefined {
@@ -204,10 +202,7 @@ function boundedScan(selector: JsonObject, indexes: readonly FieldIndex[]): Inde
  * Fields of the indexes that would help a query without one; several if each alternative needs its own. Empty: no index would
  * help.
  */
-export function missingIndexes({
-  selector,
-  sort,
-}: Pick<Wanted, 'selector' | 'sort'>): readonly (readonly string[])[] {
+export function missingIndexes({ selector, sort }: Pick<Wanted, 'selector' | 'sort'>): readonly (readonly string[])[] {
   const constant = constantFields(selector).filter((field) => !sort.includes(field));
   const isRanged = ([field, parts]: readonly [string, readonly JsonObject[]]) =>
     !constant.includes(field) &&

@@ -45,9 +45,7 @@ describe('comparing checkpoints', () => {
   });
 
   test('checkpoints without a common session start from zero', () => {
-    expect(compareCheckpoints(checkpoint(entry('a', '20')), checkpoint(entry('b', '20'))).kind).toBe(
-      'nothing_shared',
-    );
+    expect(compareCheckpoints(checkpoint(entry('a', '20')), checkpoint(entry('b', '20'))).kind).toBe('nothing_shared');
   });
 
   test('a target restored from a backup resumes at the newest session that it remembers', () => {
@@ -89,8 +87,7 @@ describe('writing checkpoints', () => {
 
   test('the history is bounded and forgets the oldest sessions', () => {
     let made = checkpoint(entry('s0', '0'));
-    for (let number = 1; number < 80; number++)
-      made = makeCheckpoint(entry(`s${number}`, `${number}`), made.history);
+    for (let number = 1; number < 80; number++) made = makeCheckpoint(entry(`s${number}`, `${number}`), made.history);
     expect(made.history.length).toBe(historyEntriesMax);
     expect(made.history[0]?.session_id).toBe('s79');
     expect(made.history.at(-1)?.session_id).toBe('s30');
@@ -112,9 +109,7 @@ describe('writing checkpoints', () => {
 describe('reading checkpoints of another party', () => {
   test('a checkpoint survives JSON', () => {
     const made = checkpoint(entry('s2', '60', 3), entry('s1', '20'));
-    expect(parseCheckpoint(JSON.parse(JSON.stringify({ _id: '_local/x', _rev: '0-1', ...made })))).toEqual(
-      made,
-    );
+    expect(parseCheckpoint(JSON.parse(JSON.stringify({ _id: '_local/x', _rev: '0-1', ...made })))).toEqual(made);
   });
 
   test.each([
@@ -141,8 +136,7 @@ describe('replication ids', () => {
     filterParameters: undefined,
     winningRevisionsOnly: false,
   };
-  const idOf = (changed: Partial<ReplicationIdentity> = {}) =>
-    replicationId({ ...identity, ...changed }, digest128);
+  const idOf = (changed: Partial<ReplicationIdentity> = {}) => replicationId({ ...identity, ...changed }, digest128);
 
   test('the same replication always has the same id of 32 hex digits', () => {
     expect(idOf()).toBe(idOf());

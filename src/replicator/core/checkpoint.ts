@@ -94,10 +94,7 @@ export type Comparison =
   | { readonly kind: 'nothing_shared' };
 
 /** Finds the latest session that both sides have recorded. */
-export function compareCheckpoints(
-  source: Checkpoint | undefined,
-  target: Checkpoint | undefined,
-): Comparison {
+export function compareCheckpoints(source: Checkpoint | undefined, target: Checkpoint | undefined): Comparison {
   if (source === undefined || target === undefined) return { kind: 'nothing_shared' };
   const onTarget = new Map(target.history.map((entry) => [entry.session_id, entry]));
   for (const entry of source.history) {
@@ -115,10 +112,7 @@ export function compareCheckpoints(
 }
 
 /** The history from the shared session on, which is true of both sides; empty without a shared session. */
-export function sharedHistory(
-  source: Checkpoint | undefined,
-  comparison: Comparison,
-): readonly HistoryEntry[] {
+export function sharedHistory(source: Checkpoint | undefined, comparison: Comparison): readonly HistoryEntry[] {
   if (source === undefined || comparison.kind === 'nothing_shared') return [];
   const from = source.history.findIndex((entry) => entry.session_id === comparison.sessionId);
   return source.history

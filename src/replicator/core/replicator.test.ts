@@ -87,9 +87,7 @@ describe('the way of a batch', () => {
     expect(harness.effects[0]).toMatchObject({
       checkpoint: { source_last_seq: '10', session_id: 'session' },
     });
-    expect(harness.reply({ kind: 'checkpoint_written' })).toEqual([
-      { kind: 'end', outcome: { kind: 'completed' } },
-    ]);
+    expect(harness.reply({ kind: 'checkpoint_written' })).toEqual([{ kind: 'end', outcome: { kind: 'completed' } }]);
     expect(report(harness.state, 5)?.history[0]).toMatchObject({
       missing_checked: 10,
       missing_found: 10,
@@ -153,9 +151,7 @@ describe('the way of a batch', () => {
     const harness = new Harness({ continuous: true });
     harness.begin();
     const page = { kind: 'changes_read', batch: 1, rows: 10, lastSequence: '10', pending: 20 };
-    expect(kinds(harness.reply({ ...page, ...nothingSpecial, goalReached: true }))).toContain(
-      'read_changes 2',
-    );
+    expect(kinds(harness.reply({ ...page, ...nothingSpecial, goalReached: true }))).toContain('read_changes 2');
   });
 
   test('revisions that the feed names and no node can take are counted', () => {
@@ -247,18 +243,16 @@ describe('invariants', () => {
     [
       'a finished batch that is kept',
       {
-        batches: [
-          { number: 1, since: '0', through: '20', rows: 1, station: 'finished' as const, endSeenAt: 0 },
-        ],
+        batches: [{ number: 1, since: '0', through: '20', rows: 1, station: 'finished' as const, endSeenAt: 0 }],
       },
       'dropped at once',
     ],
   ])('%s is noticed', (_name, broken, message) => {
     const { state, run } = runningState();
     checkInvariants(state);
-    expect(() =>
-      checkInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } }),
-    ).toThrow(message);
+    expect(() => checkInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } })).toThrow(
+      message,
+    );
   });
 });
 

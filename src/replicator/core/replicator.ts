@@ -53,11 +53,7 @@ const noStatistics: Statistics = {
 };
 
 /** A replication that has not begun. `sessionId` must be new for every replicator. */
-export function createReplicator(
-  options: ReplicatorOptions,
-  sessionId: string,
-  now: number,
-): ReplicatorState {
+export function createReplicator(options: ReplicatorOptions, sessionId: string, now: number): ReplicatorState {
   return {
     options,
     sessionId,
@@ -142,10 +138,7 @@ function recordProgress(state: ReplicatorState, run: Run, event: ProgressEvent):
     case 'fetched':
       return counting(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')), event);
     case 'written':
-      return counting(
-        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')),
-        event,
-      );
+      return counting(withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')), event);
     case 'committed':
       assert(run.saving.kind === 'committing', 'only a commit under way can end');
       return withRun(state, { ...run, saving: { kind: 'committed', sequence: run.saving.sequence } });

@@ -52,10 +52,7 @@ export async function bringBack(
   const own = entries.filter(({ index }) => index > common);
   const present = () =>
     [...catalog.names()].flatMap(([reference, name]) => {
-      const all = [
-        { reference, identity: identityOf(databases, name) },
-        ...(databases.replication(name).past ?? []),
-      ];
+      const all = [{ reference, identity: identityOf(databases, name) }, ...(databases.replication(name).past ?? [])];
       return all.map((each) => [each.reference, { name, identity: each.identity }] as const);
     });
   const known = new Map<number, KnownDatabase>(former?.databases ?? present());
@@ -201,9 +198,7 @@ class LateBatch {
   /** Keeps revisions on this node, without attachments whose content is not here. */
   async #keep(aside: Database, revisions: readonly LoggedRevision[]): Promise<void> {
     const { blobs } = aside;
-    for (const blob of new Set(
-      revisions.flatMap(({ attachments }) => attachments.map((stub) => stub.blob)),
-    )) {
+    for (const blob of new Set(revisions.flatMap(({ attachments }) => attachments.map((stub) => stub.blob)))) {
       if (blobs.willBeNamed(blob)) continue;
       for (const part of this.#contentOf(blob)) {
         if (part.kind === 'chunk') await blobs.installChunk(part.chunkSet, part.index, part.bytes);

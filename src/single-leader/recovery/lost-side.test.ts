@@ -3,12 +3,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { bodyValue, write } from '../../../test/support/memory-database.ts';
 import { until } from '../../../test/support/peer-nodes.ts';
-import {
-  applyInBatches,
-  openReplica,
-  TestLog,
-  type TestReplica,
-} from '../../../test/support/scripted-log.ts';
+import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
 import {
   type ClusterNode,
   closeClusterNodes,
@@ -57,8 +52,7 @@ describe('A state of a group that went on by itself', () => {
     return { from, lost, transferred: { from, to: lost, scope: 'whole', epochs } as const };
   }
 
-  const asideOn = ({ databases }: TestReplica) =>
-    databases.names().filter((name) => name.includes('-local-'));
+  const asideOn = ({ databases }: TestReplica) => databases.names().filter((name) => name.includes('-local-'));
 
   it('leaves what the group never knew under another name, and takes along what it dropped', async () => {
     const { lost, transferred } = await forked();
@@ -70,10 +64,7 @@ describe('A state of a group that went on by itself', () => {
   it('leaves a copy of what the log has no longer, and is older than where both went on', async () => {
     const { lost, transferred } = await forked();
     await transfer({ ...transferred, logStart: 5 });
-    expect(asideOn(lost)).toEqual([
-      expect.stringMatching(/^ledger-local-/),
-      expect.stringMatching(/^own-local-/),
-    ]);
+    expect(asideOn(lost)).toEqual([expect.stringMatching(/^ledger-local-/), expect.stringMatching(/^own-local-/)]);
     expect(bodyValue(lost.databases.get(asideOn(lost)[0]!), 'y')).toEqual({ by: 'one side' });
     expect(lost.databases.get('ledger').read('y')).toEqual({ kind: 'missing' });
   });
@@ -129,8 +120,7 @@ it('keeps the databases that only it had, on its own nodes, and none of their do
   const { back, forced } = await partedAndBack({
     lost: async (leader) => {
       for (const name of ['lost0', 'lost1']) await create(leader, name);
-      for (const name of ['lost0', 'lost1', 'common'])
-        await write(leader.databases.get(name), `in-${name}`, { name });
+      for (const name of ['lost0', 'lost1', 'common']) await write(leader.databases.get(name), `in-${name}`, { name });
     },
     kept: async (leader) => {
       await leader.cluster.deleteDatabase('dropped');
@@ -138,9 +128,7 @@ it('keeps the databases that only it had, on its own nodes, and none of their do
     },
   });
   const all = ['common', 'lost1', 'new0', 'new1', 'new2', 'new3'];
-  await until(() =>
-    expect(bodyValue(forced.databases.get('common'), 'in-common')).toEqual({ name: 'common' }),
-  );
+  await until(() => expect(bodyValue(forced.databases.get('common'), 'in-common')).toEqual({ name: 'common' }));
   expect(forced.databases.names().filter((name) => !name.startsWith('_'))).toEqual(all);
   for (const name of all.slice(1)) expect(forced.databases.get(name).documentCount()).toBe(0);
   for (const { databases } of back) {

@@ -54,11 +54,7 @@ export class RecoveredArrivals {
   }
 
   /** Adds revisions, each of another document. Returns those that cannot be taken. */
-  async #join(
-    database: Database,
-    epoch: number,
-    revisions: readonly LoggedRevision[],
-  ): Promise<readonly NotTaken[]> {
+  async #join(database: Database, epoch: number, revisions: readonly LoggedRevision[]): Promise<readonly NotTaken[]> {
     const keptBy = new Map<string, Revision>();
     const arrivals = revisions.map((revision) => ({
       ...revision,
@@ -89,7 +85,5 @@ function tombstoneOf(database: Database, id: string, revision: string): string |
   const leaves = database.readOpenRevisions(id, 'all', { path: true });
   const isChild = ({ deleted, path }: DocumentRevision) =>
     deleted && path !== undefined && `${path.start - 1}-${path.ids[1]}` === revision;
-  return leaves.flatMap((leaf) =>
-    leaf.kind === 'found' && isChild(leaf.document) ? leaf.document.revision : [],
-  )[0];
+  return leaves.flatMap((leaf) => (leaf.kind === 'found' && isChild(leaf.document) ? leaf.document.revision : []))[0];
 }

@@ -3,19 +3,10 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
 import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
-import {
-  closeClusterNodes,
-  leaderAmong,
-  startClusterNode,
-} from '../../../test/support/single-leader-nodes.ts';
+import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import {
-  type Command,
-  decodeCommand,
-  encodeCommand,
-  type LoggedRevision,
-} from '../../log/catalog/commands.ts';
+import { type Command, decodeCommand, encodeCommand, type LoggedRevision } from '../../log/catalog/commands.ts';
 import { formerLogOperations } from '../../log/catalog/former-log.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
 import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
@@ -292,9 +283,7 @@ describe('Late writes on their way', () => {
     expect(asked).toHaveLength(6);
     // Each batch is one entry, and its note is another one.
     expect(now.log.entries).toHaveLength(1 + 2 * asked.length);
-    const parts = ['', '-2', '-3'].map((part) =>
-      now.ledger.readLocal(`_local/recovered-epoch-${epoch}${part}`),
-    );
+    const parts = ['', '-2', '-3'].map((part) => now.ledger.readLocal(`_local/recovered-epoch-${epoch}${part}`));
     const noted = parts.map((part) => part && JSON.parse(Buffer.from(part.body).toString()).revisions);
     expect(noted.map((revisions) => revisions?.length)).toEqual([1_024, 276, undefined]);
     const before = now.log.entries.length;
@@ -344,9 +333,7 @@ describe('What is worth bringing back', () => {
       { kind: 'drop', database: 1 },
     ];
     const brought = (lineage: number) =>
-      worthRecovering(entriesOf(commands), epoch, lineage).flatMap(({ revisions }) =>
-        revisions.map(({ id }) => id),
-      );
+      worthRecovering(entriesOf(commands), epoch, lineage).flatMap(({ revisions }) => revisions.map(({ id }) => id));
     expect(brought(0)).toEqual(['b2']);
     expect(brought(epoch + 1)).toEqual(['b1', 'b2']);
   });

@@ -16,12 +16,7 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import {
-  type Command,
-  type DatabaseRef,
-  decodeCommand,
-  type LoggedRevision,
-} from '../../log/catalog/commands.ts';
+import { type Command, type DatabaseRef, decodeCommand, type LoggedRevision } from '../../log/catalog/commands.ts';
 import type { CommittedEntry } from '../../log/group/group.ts';
 
 /** Revisions of one database, each of another document. */
@@ -64,10 +59,7 @@ export function worthRecovering(
       for (const revision of command.revisions)
         add(command.isTransaction === true || kept.has(parentOf(revision)) ? kept : last, revision);
   }
-  return [
-    ...batchesOf(databases),
-    ...batchesOf(staying).map((batch) => ({ ...batch, staysHere: true as const })),
-  ];
+  return [...batchesOf(databases), ...batchesOf(staying).map((batch) => ({ ...batch, staysHere: true as const }))];
 }
 
 function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly LateRevisions[] {

@@ -40,15 +40,12 @@ function records({ ahead = 0, error = 0 } = {}): readonly NodeRecord[] {
 
 test('causes come before their effects whatever the clocks, and times within a node stay', () => {
   fc.assert(
-    fc.property(
-      fc.record({ ahead: fc.integer(), error: fc.integer({ min: -5_000, max: 5_000 }) }),
-      (clock) => {
-        const { events, uncertainty_us: uncertainty } = traceOf(records(clock))!;
-        expect(events.map(({ cause }) => cause)).toEqual([undefined, 0, 1, 2, 3, 4, 5]);
-        expect([events[3]!.at - events[2]!.at, events[6]!.at]).toEqual([500, 720]);
-        expect(Math.abs(events[2]!.at - 110)).toBeLessThanOrEqual(uncertainty);
-      },
-    ),
+    fc.property(fc.record({ ahead: fc.integer(), error: fc.integer({ min: -5_000, max: 5_000 }) }), (clock) => {
+      const { events, uncertainty_us: uncertainty } = traceOf(records(clock))!;
+      expect(events.map(({ cause }) => cause)).toEqual([undefined, 0, 1, 2, 3, 4, 5]);
+      expect([events[3]!.at - events[2]!.at, events[6]!.at]).toEqual([500, 720]);
+      expect(Math.abs(events[2]!.at - 110)).toBeLessThanOrEqual(uncertainty);
+    }),
   );
 });
 

@@ -9,14 +9,7 @@
  * 3. Steps of other writes to the same document are left out.
  */
 
-import {
-  type MessageKind,
-  type NodeRecord,
-  type Sighting,
-  type Trace,
-  type TraceEvent,
-  unnamedEdit,
-} from './trace.ts';
+import { type MessageKind, type NodeRecord, type Sighting, type Trace, type TraceEvent, unnamedEdit } from './trace.ts';
 
 type Placed = Sighting & { readonly node: string };
 type StepName = MessageKind | 'request' | 'persisted' | 'applied' | 'answered';

@@ -13,9 +13,7 @@ import { pause } from '../../../src/runtime/pause.ts';
 import type { HeldTime } from './held-time.ts';
 
 /** Gives each owner the members that follow it. @returns a function that takes that back */
-export function replaceMembers(
-  ...changes: readonly (readonly [owner: object, members: object])[]
-): () => void {
+export function replaceMembers(...changes: readonly (readonly [owner: object, members: object])[]): () => void {
   const before = changes.flatMap(([owner, members]) =>
     Object.entries(members).map(([name, value]) => {
       const descriptor = Object.getOwnPropertyDescriptor(owner, name);
@@ -125,12 +123,7 @@ function watchedThreads({ hiddenWork }: HeldTime, { ref, unref }: Worker) {
 /** A stream of zlib works in a thread from the moment that it takes a chunk, unless it waits for its reader. */
 function watchedZlib({ hiddenWork }: HeldTime, { _transform: transform }: zlib.Gzip) {
   return {
-    _transform(
-      this: zlib.Gzip,
-      chunk: Buffer,
-      encoding: BufferEncoding,
-      done: (error?: Error | null) => void,
-    ) {
+    _transform(this: zlib.Gzip, chunk: Buffer, encoding: BufferEncoding, done: (error?: Error | null) => void) {
       hiddenWork.set(this, () => !this.destroyed && this.readableLength < this.readableHighWaterMark);
       transform.call(this, chunk, encoding, (error) => {
         hiddenWork.delete(this);

@@ -80,10 +80,7 @@ export class HeldTime implements Clock {
       if (resources.indexOf('Immediate') !== resources.lastIndexOf('Immediate')) {
         turns += 1;
         idleTurns = 0;
-      } else if (
-        resources.some((kind) => awaited.test(kind)) ||
-        [...this.hiddenWork.values()].some((runs) => runs())
-      ) {
+      } else if (resources.some((kind) => awaited.test(kind)) || [...this.hiddenWork.values()].some((runs) => runs())) {
         await new Promise((resolve) => realTimeout(resolve, 0));
         idleTurns = 0;
       } else idleTurns += 1;

@@ -103,9 +103,7 @@ export class Host {
     this.kills += 1;
     const copy = this.#newStore();
     // The scan shows this moment, and comes in one piece before the node closes its store.
-    const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })
-      [Symbol.asyncIterator]()
-      .next();
+    const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })[Symbol.asyncIterator]().next();
     this.#endProcess();
     const entries: readonly Entry[] = (await durable).value ?? [];
     await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));

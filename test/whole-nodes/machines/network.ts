@@ -38,13 +38,7 @@ export class Network {
   /** The network of one process. When the process has `ended`, its connections close, and it reaches nobody. */
   attach(host: string, ended: AbortSignal): NonNullable<Machine['network']> {
     const dialled = new Set<Socket>();
-    const createConnection = ({
-      host: to,
-      timeout = 0,
-    }: {
-      readonly host: string;
-      readonly timeout?: number;
-    }) => {
+    const createConnection = ({ host: to, timeout = 0 }: { readonly host: string; readonly timeout?: number }) => {
       const socket = keptIn(dialled, this.#socket(host, to)).setTimeout(timeout);
       if (ended.aborted) process.nextTick(() => socket.destroy(errorOf('ENETDOWN')));
       else socket.dial();

@@ -149,8 +149,7 @@ export class Documents {
     for (const leaf of leaves) this.see(leaf);
     const possible = [...this.#writes.values()].filter(({ outcome }) => outcome !== 'refused');
     for (const write of possible) {
-      if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id))
-        continue;
+      if (write.outcome !== 'acknowledged' || write.endedAtMs >= sinceMs || write.id !== (id ?? write.id)) continue;
       const others = possible.filter((other) => other.id === write.id);
       const live = leaves.filter(({ _id }) => _id === write.id).map(tokensOf);
       if (write.isDeletion) this.#judgeDeletion(write, others, live);

@@ -41,9 +41,7 @@ describe('the model of documents', () => {
     write('deletion', 'acknowledged', 't1');
     documents.judge([leaf('t1', 't2')]);
     expect(() => documents.judge([])).toThrow(breaks('acknowledged writes stay'));
-    expect(() => documents.judge([leaf('t1', 't2'), leaf('t1')])).toThrow(
-      breaks('deleted revisions stay deleted'),
-    );
+    expect(() => documents.judge([leaf('t1', 't2'), leaf('t1')])).toThrow(breaks('deleted revisions stay deleted'));
   });
 
   it('notices a refused edit, also one that was shown before its refusal', () => {

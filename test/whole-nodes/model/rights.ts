@@ -32,8 +32,7 @@ export class Rights {
     let known = this.#people.get(person);
     const isRacing = this.#grants > 0;
     return (right) => {
-      if (isRacing || known === undefined || known.right === 'none' || this.#people.get(person) !== known)
-        return;
+      if (isRacing || known === undefined || known.right === 'none' || this.#people.get(person) !== known) return;
       known = { right };
       this.#people.set(person, known);
     };
@@ -44,8 +43,7 @@ export class Rights {
     const before = this.#people.get(person);
     return () => {
       if (this.#people.get(person) !== before || before?.right === 'possible') return;
-      if (before?.right === 'ending')
-        return this.#count('the node had not heard of the removal (security.md)');
+      if (before?.right === 'ending') return this.#count('the node had not heard of the removal (security.md)');
       throw new BrokenPromise('rights hold', `${person} has no right in ${this.#name}, but may ${request}`);
     };
   }

@@ -28,8 +28,7 @@ async function runOne(text: string, shortens: boolean): Promise<boolean> {
   const plan = parsePlan(text);
   const { broken } = await runPlan(plan, { onLine: (line) => shortens || print(`${line}\n`) });
   if (broken === undefined) print('\nAll promises hold.\n');
-  else
-    print(`\n${shortens ? await shortFailureText(plan, broken, showProgress) : failureText(plan, broken)}`);
+  else print(`\n${shortens ? await shortFailureText(plan, broken, showProgress) : failureText(plan, broken)}`);
   return broken === undefined;
 }
 
@@ -83,15 +82,12 @@ function run(): boolean | Promise<boolean> {
     print(help);
     return true;
   }
-  if (positionals.length > 0)
-    throw new Error(`"${positionals[0]}" belongs to no flag: put a plan between quotes.`);
+  if (positionals.length > 0) throw new Error(`"${positionals[0]}" belongs to no flag: put a plan between quotes.`);
   if (!/^\d{1,15}$/.test(from)) throw new Error(`--from needs a whole number, not "${from}".`);
   if (!(Number(minutes) > 0)) throw new Error(`--minutes needs a number, not "${minutes}".`);
   if (shorten && plan === undefined) throw new Error('--shorten needs --plan.');
   if (values.layouts) return showLayouts();
-  return plan === undefined
-    ? search(Number(from), Number(minutes), values['go-on'] === true)
-    : runOne(plan, shorten);
+  return plan === undefined ? search(Number(from), Number(minutes), values['go-on'] === true) : runOne(plan, shorten);
 }
 
 // A reader such as `head` may leave before the output ends.

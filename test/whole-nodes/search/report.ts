@@ -10,11 +10,7 @@ export function failureText(plan: Plan, { law, message }: BrokenPromise): string
   return `Seed ${plan.seed} breaks the promise "${law}":\n${message}\n\nnpm run search -- --plan '${planText(plan)}'\n`;
 }
 
-export async function shortFailureText(
-  plan: Plan,
-  broken: BrokenPromise,
-  onRun: () => void,
-): Promise<string> {
+export async function shortFailureText(plan: Plan, broken: BrokenPromise, onRun: () => void): Promise<string> {
   let shown = broken;
   const short = await shorten(plan, async (shorter) => {
     onRun();
@@ -48,9 +44,7 @@ export class Coverage {
     return [
       `${this.#runs} runs, in which ${Math.round(this.#passedMs / 86_400_000)} days passed.`,
       `${pairs - this.#met.size} of ${pairs} pairs of steps never met.`,
-      ...strangers.flatMap(({ kind, others }) =>
-        others.length > 0 ? `  ${kind}: ${others.join(', ')}` : [],
-      ),
+      ...strangers.flatMap(({ kind, others }) => (others.length > 0 ? `  ${kind}: ${others.join(', ')}` : [])),
       'The model has excused:',
       ...[...this.#excuses].map(([excuse, count]) => `  ${count} × ${excuse}`),
       '',

@@ -24,8 +24,7 @@ it('runs a plan alike each time, lets months pass, and reports the steps that ne
   expect(first.passedMs).toBeGreaterThan(30 * 86_400_000);
   const coverage = new Coverage();
   coverage.add(first);
-  const strangersOf = (kind: string) =>
-    new RegExp(`^  ${kind}: (.*)`, 'm').exec(coverage.text())![1]!.split(', ');
+  const strangersOf = (kind: string) => new RegExp(`^  ${kind}: (.*)`, 'm').exec(coverage.text())![1]!.split(', ');
   expect(strangersOf('compact')).toContain('write');
   expect(strangersOf('cut')).not.toContain('write');
 });

@@ -7,9 +7,7 @@ export const step: Step = {
   weight: 3,
   async run(world, random) {
     const { cluster, network, time } = world;
-    const side = random
-      .sample(cluster.members, random.pick([1, 1, 2]))
-      .map(({ url }) => new URL(url).hostname);
+    const side = random.sample(cluster.members, random.pick([1, 1, 2])).map(({ url }) => new URL(url).hostname);
     const isOneWay = random.chance(0.2);
     await Operator.of(world).fault(async () => {
       world.say(`cut off ${side}${isOneWay ? ', who still hear' : ''}`);

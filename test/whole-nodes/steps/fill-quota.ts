@@ -20,10 +20,7 @@ export const step: Step = {
     }
     world.keep(`ballast of ${name}`, () => {
       const clear = async () => {
-        const { json } = await world.insist(
-          'ben',
-          `GET /${name}/_all_docs?startkey="ballast-"&endkey="ballast."`,
-        );
+        const { json } = await world.insist('ben', `GET /${name}/_all_docs?startkey="ballast-"&endkey="ballast."`);
         for (const { id, value } of json.rows)
           await world.insist('ben', `DELETE /${name}/${id}?rev=${value.rev}`, undefined, 409);
       };

@@ -37,9 +37,7 @@ export const step: Step = {
     world.endings.check.push(() =>
       world.eventually('feeds skip nothing', async () => {
         const names = namesOf(database, heard);
-        const missed = namesOf(database, await winnersOf(world, database)).filter(
-          (name) => !names.includes(name),
-        );
+        const missed = namesOf(database, await winnersOf(world, database)).filter((name) => !names.includes(name));
         return missed.length === 0 ? undefined : `the live feed of ${database.name} has not told ${missed}`;
       }),
     );

@@ -14,9 +14,7 @@ export const step: Step = {
       if (members.length >= membersMax) return;
       for (let count = members.length === 1 ? 2 : 1; count > 0; count -= 1) {
         const host = await startNewNode(world, random);
-        await changeMembers(world, random, ['add', `${host.name}=${host.url}`], (kinds) =>
-          kinds.has(host.name),
-        );
+        await changeMembers(world, random, ['add', `${host.name}=${host.url}`], (kinds) => kinds.has(host.name));
         members.push(host);
       }
       await promoteLearners(world, random);

@@ -12,9 +12,7 @@ export const step: Step = {
     const { documents, name } = random.pick(world.databases);
     const batch = random.hex(3);
     const writes = [1, 2, 3].map((row) => documents.begin('edit', { _id: `row-${batch}-${row}` }));
-    const rows = writes.map(({ id, token }) =>
-      JSON.stringify({ _id: id, imported: true, n: 3, [token]: true }),
-    );
+    const rows = writes.map(({ id, token }) => JSON.stringify({ _id: id, imported: true, n: 3, [token]: true }));
     const file = join(world.directory, `${batch}.jsonl`);
     writeFileSync(file, rows.join('\n'));
     await Operator.of(world).insist(importFile, random, name, file);

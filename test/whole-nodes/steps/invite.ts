@@ -9,9 +9,7 @@ export const step: Step = {
     const database = world.pickDatabase(random, ({ isShared }) => isShared);
     if (database === undefined) return;
     const { name, rights } = database;
-    const invited = await orError(
-      clientOf(world, random, 'anna').tercet.database(name).invite({ right: 'write' }),
-    );
+    const invited = await orError(clientOf(world, random, 'anna').tercet.database(name).invite({ right: 'write' }));
     if (invited instanceof Error) return world.say(`anna cannot invite: ${invited.message}`);
     const ended = rights.grant('cleo');
     const joined = await orError(clientOf(world, random, 'cleo').tercet.join(invited.code));

@@ -12,9 +12,7 @@ export const step: Step = {
     for (let count = 0; count < 25; count += 1) {
       const own = random.fork(`edit ${count}`);
       const target = { database, id: own.pick(ids), kind: 'edit' } as const;
-      const edit = readAndWrite(world, own, target, (calls, read, write) =>
-        calls.put(editOf(own, read, write)),
-      );
+      const edit = readAndWrite(world, own, target, (calls, read, write) => calls.put(editOf(own, read, write)));
       edits.push(edit.catch(world.fail));
       await world.time.wait(random.between(1, pauseMsMax));
     }

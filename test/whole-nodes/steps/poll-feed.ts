@@ -14,11 +14,8 @@ export const step: Step = {
       world.endings.check.push(async () => {
         note(await world.insist('anna', line()));
         const names = namesOf(database, reader.heard);
-        const missed = namesOf(database, await agreedLeaves(world, database)).filter(
-          (name) => !names.includes(name),
-        );
-        if (missed.length > 0)
-          throw new BrokenPromise('feeds skip nothing', `${database.name} has not told ${missed}`);
+        const missed = namesOf(database, await agreedLeaves(world, database)).filter((name) => !names.includes(name));
+        if (missed.length > 0) throw new BrokenPromise('feeds skip nothing', `${database.name} has not told ${missed}`);
       });
       return { since: '0', heard: [] as Revision[] };
     });

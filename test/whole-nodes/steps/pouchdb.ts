@@ -19,8 +19,7 @@ function openPouch(world: World, database: Database) {
   const writes: Write[] = [];
   const denied = new Set<string>();
   const fetch = async (url: string, { body, headers, method }: RequestInit) => {
-    const send = () =>
-      world.fetchOf('anna')(url, { body, headers: [...(headers as Headers)], method } as RequestInit);
+    const send = () => world.fetchOf('anna')(url, { body, headers: [...(headers as Headers)], method } as RequestInit);
     // PouchDB leaves a failure of its request for the database's information unhandled, but not a refusal.
     const isInformation = url.endsWith(`/${database.name}/`);
     const answer = await (isInformation ? send().catch(() => Response.json({}, { status: 503 })) : send());
@@ -63,12 +62,9 @@ export const step: Step = {
   weight: 4,
   async run(world, random) {
     const database = random.pick(world.databases);
-    const { local, sync, writes } = world.keep(`PouchDB of ${database.name}`, () =>
-      openPouch(world, database),
-    );
+    const { local, sync, writes } = world.keep(`PouchDB of ${database.name}`, () => openPouch(world, database));
     const maySync = async () =>
-      random.chance(0.7) &&
-      world.say((await sync(random.pick(world.cluster.members))) ?? 'PouchDB has synced');
+      random.chance(0.7) && world.say((await sync(random.pick(world.cluster.members))) ?? 'PouchDB has synced');
     await maySync();
     const id = random.pick(ids);
     const {

@@ -31,8 +31,7 @@ async function compare(world: World, database: Database, host: Host): Promise<st
     .join(', ');
   const rows = viewed.json.rows.map(({ id, key, value }: Record<string, string>) => `${key} ${id} ${value}`);
   for (const shown of [rows.join(', '), found.json.docs.map(line).join(', ')])
-    if (shown !== wanted)
-      throw new BrokenPromise('indexes equal a scan', `${host.name} shows ${shown}, not ${wanted}`);
+    if (shown !== wanted) throw new BrokenPromise('indexes equal a scan', `${host.name} shows ${shown}, not ${wanted}`);
   return undefined;
 }
 

@@ -11,15 +11,9 @@ export const step: Step = {
     const database = random.pick(world.databases);
     const { documents, name } = database;
     const [id, beganAtMs] = [random.pick(ids), world.time.monotonic()];
-    const answer = await world.ask(
-      'ben',
-      random.pick(world.cluster.members),
-      `GET /${name}/${id}?open_revs=all`,
-    );
+    const answer = await world.ask('ben', random.pick(world.cluster.members), `GET /${name}/${id}?open_revs=all`);
     if (!isOk(answer)) return;
-    const leaves = (answer.json as { ok: Revision }[])
-      .map(({ ok }) => ok)
-      .filter(({ _deleted }) => !_deleted);
+    const leaves = (answer.json as { ok: Revision }[]).map(({ ok }) => ok).filter(({ _deleted }) => !_deleted);
     for (const leaf of leaves) world.see(database, leaf);
     if (documents.replications.every(({ ack, strategy }) => strategy === 'single-leader' && ack !== 'async'))
       documents.judge(leaves, beganAtMs, id);

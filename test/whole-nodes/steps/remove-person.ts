@@ -11,9 +11,7 @@ export const step: Step = {
     if (database === undefined) return;
     const { name, rights } = database;
     const note = rights.revoke('cleo');
-    const result = await orError(
-      clientOf(world, random, 'anna').tercet.database(name).setRight('cleo', 'none'),
-    );
+    const result = await orError(clientOf(world, random, 'anna').tercet.database(name).setRight('cleo', 'none'));
     world.say(`anna removes cleo from ${name}: ${result ?? 'done'}`);
     if (result instanceof Error) return;
     note('ending');

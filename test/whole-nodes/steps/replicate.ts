@@ -11,12 +11,7 @@ export const step: Step = {
     const database = random.pick(world.databases);
     const mirror = `mirror-${random.hex(4)}`;
     const { losses } = Operator.of(world);
-    await world.insist(
-      'admin',
-      `PUT /${mirror}?strategy=${drawReplication(random).strategy}`,
-      undefined,
-      412,
-    );
+    await world.insist('admin', `PUT /${mirror}?strategy=${drawReplication(random).strategy}`, undefined, 412);
     // The validation function would refuse the admin's replication.
     const selector = { _id: { $gt: 'a' } };
     const replication = { source: database.name, target: mirror, continuous: true, selector };

@@ -10,12 +10,6 @@ export const step: Step = {
   async run(world, random) {
     const backup = await someBackup(world, random);
     if (backup === undefined) return;
-    await Operator.of(world).insist(
-      restore,
-      random,
-      backup.file,
-      '--database',
-      random.pick(world.databases).name,
-    );
+    await Operator.of(world).insist(restore, random, backup.file, '--database', random.pick(world.databases).name);
   },
 };

@@ -15,8 +15,7 @@ export const step: Step = {
     const run = (...words: string[]) =>
       Operator.of(world).run(switchStrategy, random.pick(world.cluster.members), name, ...words);
     documents.replications.push(replication);
-    const cancelled =
-      random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
+    const cancelled = random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
     await Promise.all([run(strategy, ...flags), cancelled]);
   },
 };

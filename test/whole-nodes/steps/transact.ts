@@ -24,14 +24,11 @@ export const step: Step = {
     });
     const result = await orError(transaction);
     for (const write of writes) documents.end(write, outcomeOf(result));
-    world.say(
-      `${who}: the transaction ${writes.map(({ token }) => token)} is ${outcomeOf(result)}. ${result ?? ''}`,
-    );
+    world.say(`${who}: the transaction ${writes.map(({ token }) => token)} is ${outcomeOf(result)}. ${result ?? ''}`);
     world.endings.check.push(async () => {
       const tokens = (await agreedLeaves(world, database)).flatMap(tokensOf);
       const kept = writes.filter(({ token }) => tokens.includes(token));
-      if (kept.length === 1)
-        throw new BrokenPromise('transactions are whole', `${name} has only ${kept[0]!.token}`);
+      if (kept.length === 1) throw new BrokenPromise('transactions are whole', `${name} has only ${kept[0]!.token}`);
     });
   },
 };

@@ -89,6 +89,4 @@ const story = leaderlessStory(script, {
   settings: { quorum: { n: 5, r: 1, w: 2 }, hasHints: false },
 });
 
-export const stories: readonly Story[] = [
-  { ...story, survey: (quorum, seed) => surveyOf(story.setup, quorum, seed) },
-];
+export const stories: readonly Story[] = [{ ...story, survey: (quorum, seed) => surveyOf(story.setup, quorum, seed) }];

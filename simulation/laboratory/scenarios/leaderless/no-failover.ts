@@ -6,8 +6,7 @@ const question: QuestionWords = {
   en: {
     text: 'Minsu turns to n2. How long must he wait before it takes writes?',
     options: ['Not at all', 'Until the failure is detected', 'Until an election ends'],
-    answer:
-      'Not at all. n1 had no special role that another node must take over. Any two replicas make W = 2.',
+    answer: 'Not at all. n1 had no special role that another node must take over. Any two replicas make W = 2.',
   },
   ko: {
     text: '민수가 n2 노드로 옮겨 갑니다. 다시 쓰려면 얼마나 기다려야 할까요?',
@@ -22,10 +21,7 @@ function* script(run: Director): Waiting {
   run.act({ kind: 'kill', node: 'n1' });
   run.chapter(
     {
-      en: [
-        'The coordinator dies',
-        `That write took ${before} ms. Now n1 dies, the very node that coordinated it.`,
-      ],
+      en: ['The coordinator dies', `That write took ${before} ms. Now n1 dies, the very node that coordinated it.`],
       ko: [
         '코디네이터가 죽습니다',
         `방금 쓰기는 ${before}ms가 걸렸습니다. 그런데 그 쓰기를 맡았던 n1 노드가 죽습니다.`,

@@ -60,10 +60,7 @@ export function* missedWrite(run: Director): Waiting {
       'n3 노드가 꺼진 사이에 민수가 사진을 버전 7로 바꿉니다. 확인은 둘이면 충분합니다. 여기서는 힌트를 꺼 두어서, 나중에 전해 주려고 쓰기를 맡아 두는 노드도 없습니다.',
     ],
     now: [{ node: 'n3', status: 'down' }],
-    after: [
-      { told: 'minsu', outcome: 'ok', values: ['v7'], copies: ['n1', 'n2'] },
-      { never: { kept: ['v7'] } },
-    ],
+    after: [{ told: 'minsu', outcome: 'ok', values: ['v7'], copies: ['n1', 'n2'] }, { never: { kept: ['v7'] } }],
   });
   yield* run.write('minsu', 'n1', 'v7');
   yield* run.rest();

@@ -13,8 +13,7 @@ const ofReadRepair: QuestionWords = {
   ko: {
     text: '아무도 사진을 보지 않습니다. n3 노드는 언제 버전 7을 받을까요?',
     options: ['켜지자마자', '다음 하트비트 때', '누가 읽기 전에는 받지 못한다'],
-    answer:
-      '누가 읽기 전에는 받지 못합니다. 읽기 복구는 읽어야 일어나고, 하트비트에는 문서가 실리지 않습니다.',
+    answer: '누가 읽기 전에는 받지 못합니다. 읽기 복구는 읽어야 일어나고, 하트비트에는 문서가 실리지 않습니다.',
   },
 };
 
@@ -22,11 +21,7 @@ const ofAntiEntropy: QuestionWords = {
   right: 1,
   en: {
     text: 'Nobody looks at the photo. How do the replicas find the difference?',
-    options: [
-      'They send each other all documents',
-      'They compare hashes, from coarse to fine',
-      'They replay a log',
-    ],
+    options: ['They send each other all documents', 'They compare hashes, from coarse to fine', 'They replay a log'],
     answer:
       'They compare Merkle trees. Equal roots end the comparison at once. Otherwise they follow only the parts that differ.',
   },
@@ -43,10 +38,7 @@ function* withReadRepair(run: Director): Waiting {
   yield* missedWrite(run);
   run.chapter(
     {
-      en: [
-        'Read repair alone',
-        'n3 is back with version 6. This database runs no comparison in the background.',
-      ],
+      en: ['Read repair alone', 'n3 is back with version 6. This database runs no comparison in the background.'],
       ko: [
         '읽기 복구만 있을 때',
         'n3 노드가 버전 6을 가진 채 돌아왔습니다. 이 데이터베이스는 백그라운드 비교를 하지 않습니다.',

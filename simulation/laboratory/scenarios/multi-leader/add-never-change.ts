@@ -7,11 +7,7 @@ const question: QuestionWords = {
   right: 0,
   en: {
     text: 'Each now gets the other edit. Do n3 and n4 end up equal?',
-    options: [
-      'Yes, the order does not matter',
-      'No, the last arrival wins on each',
-      'Only if their clocks agree',
-    ],
+    options: ['Yes, the order does not matter', 'No, the last arrival wins on each', 'Only if their clocks agree'],
     answer:
       'Yes. A node adds each revision to a set, and a union of sets is the same in any order, and with any repetition.',
   },
@@ -88,6 +84,4 @@ function* script(run: Director): Waiting {
   });
 }
 
-export const stories = [
-  multiLeaderStory(script, { places: aroundTheWorld('seoul', 'new-york', 'paris', 'sydney') }),
-];
+export const stories = [multiLeaderStory(script, { places: aroundTheWorld('seoul', 'new-york', 'paris', 'sydney') })];

@@ -68,10 +68,7 @@ function* script(run: Director): Waiting {
         'Two different calendars',
         'Above the clouds Minsu planned a hike for Sunday. On the ground Jiyeong added a dinner on Saturday.',
       ],
-      ko: [
-        '서로 달라진 캘린더',
-        '민수는 구름 위에서 일요일 등산을, 지영은 땅에서 토요일 저녁 약속을 넣었습니다.',
-      ],
+      ko: ['서로 달라진 캘린더', '민수는 구름 위에서 일요일 등산을, 지영은 땅에서 토요일 저녁 약속을 넣었습니다.'],
       now: [
         { node: 'phone', values: ['Dentist', 'Hiking'] },
         { node: 'n1', values: ['Dentist', 'Dinner'] },

@@ -29,8 +29,7 @@ const ofClocks: QuestionWords = {
   en: {
     text: 'The rule is “last write wins”, and the clock of n1 is a minute ahead. Which value remains?',
     options: ['“Busan”, written first', '“Jeju”, written last', 'Both'],
-    answer:
-      '“Busan”. The nodes can only compare timestamps, and the fast clock gave the earlier write the later one.',
+    answer: '“Busan”. The nodes can only compare timestamps, and the fast clock gave the earlier write the later one.',
   },
   ko: {
     text: '규칙은 ‘최종 쓰기 승리’이고 n1 노드의 시계는 1분 빠릅니다. 어느 값이 남을까요?',
@@ -67,11 +66,7 @@ function* cutApart(run: Director): Waiting {
       '해저 케이블이 닻에 걸립니다',
       '두 도시의 연결이 끊겼습니다. 하지만 쓰기를 받는 데 상대의 허락은 필요 없으므로 두 리더 모두 계속 일합니다.',
     ],
-    after: [
-      { told: 'minsu', outcome: 'ok' },
-      { told: 'emma', outcome: 'ok' },
-      { never: { arrived: 'revisions' } },
-    ],
+    after: [{ told: 'minsu', outcome: 'ok' }, { told: 'emma', outcome: 'ok' }, { never: { arrived: 'revisions' } }],
   });
 }
 

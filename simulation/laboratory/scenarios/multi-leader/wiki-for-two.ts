@@ -51,9 +51,7 @@ function* script(run: Director): Waiting {
     },
     question,
   );
-  const first = yield* run.first(run.nodes, ({ documents }) =>
-    documents.some(({ values }) => values.length > 1),
-  );
+  const first = yield* run.first(run.nodes, ({ documents }) => documents.some(({ values }) => values.length > 1));
   run.chapter({
     en: [
       'The graph forks',

@@ -58,10 +58,7 @@ function* script(run: Director): Waiting {
       '아무 일도 일어나지 않습니다',
       '지영의 쓰기는 리더를 3초 기다리다 거절되었습니다. 선거를 몇 번은 치렀을 시간이지만 아무도 표를 요청하지 않았습니다.',
     ],
-    before: [
-      { told: 'jiyeong', outcome: 'refused', ms: (ms) => ms >= 3_000 },
-      { never: { role: 'candidate' } },
-    ],
+    before: [{ told: 'jiyeong', outcome: 'refused', ms: (ms) => ms >= 3_000 }, { never: { role: 'candidate' } }],
   });
   yield* run.rest();
   run.act({ kind: 'promote', node: 'n2' });

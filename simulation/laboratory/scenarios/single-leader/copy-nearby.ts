@@ -8,14 +8,12 @@ const question: QuestionWords = {
   en: {
     text: 'Emma reads the same value from n3, in her own city. How long does that take?',
     options: ['Just as long', 'About half as long', 'Less than a fifth as long'],
-    answer:
-      'Less than a fifth. Nearly all the time was travel, and a faster computer does not shorten the distance.',
+    answer: 'Less than a fifth. Nearly all the time was travel, and a faster computer does not shorten the distance.',
   },
   ko: {
     text: '엠마가 같은 값을 뉴욕에 있는 n3 노드에서 읽으면 얼마나 걸릴까요?',
     options: ['똑같이 걸린다', '절반쯤 걸린다', '5분의 1도 안 걸린다'],
-    answer:
-      '5분의 1도 안 걸립니다. 시간은 거의 다 오가는 데 쓰였고, 컴퓨터가 아무리 빨라도 거리는 줄지 않습니다.',
+    answer: '5분의 1도 안 걸립니다. 시간은 거의 다 오가는 데 쓰였고, 컴퓨터가 아무리 빨라도 거리는 줄지 않습니다.',
   },
 };
 

@@ -7,11 +7,7 @@ const question: QuestionWords = {
   right: 2,
   en: {
     text: 'How does n4 get the data?',
-    options: [
-      'It replays the whole log',
-      'Writes stop while it copies',
-      'A snapshot, then the entries after it',
-    ],
+    options: ['It replays the whole log', 'Writes stop while it copies', 'A snapshot, then the entries after it'],
     answer:
       'A snapshot, then the entries after it. The snapshot belongs to one position of the log, so writes need not stop.',
   },

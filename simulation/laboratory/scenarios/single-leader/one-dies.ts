@@ -12,8 +12,7 @@ const question: QuestionWords = {
   ko: {
     text: '셋 중 하나가 사라졌습니다. 어느 노드에서 읽을 수 있을까요?',
     options: ['리더에서만', '남은 두 노드 모두', '돌아올 때까지 읽을 수 없다'],
-    answer:
-      '둘 다 됩니다. 각자 데이터 전체를 가지고 있고, 둘이면 과반수여서 그 값이 최신인지도 확인할 수 있습니다.',
+    answer: '둘 다 됩니다. 각자 데이터 전체를 가지고 있고, 둘이면 과반수여서 그 값이 최신인지도 확인할 수 있습니다.',
   },
 };
 
@@ -23,10 +22,7 @@ function* script(run: Director): Waiting {
   run.act({ kind: 'kill', node: dead });
   run.chapter(
     {
-      en: [
-        'Somebody trips over a cable',
-        `${dead} loses power. If it had the only copy, the story would end here.`,
-      ],
+      en: ['Somebody trips over a cable', `${dead} loses power. If it had the only copy, the story would end here.`],
       ko: [
         '누군가 전원 선에 걸려 넘어집니다',
         `${dead} 노드의 전원이 나갔습니다. 데이터가 거기에만 있었다면 이야기는 여기서 끝났을 겁니다.`,

@@ -22,8 +22,7 @@ export function singleLeaderStory(script: Script, setup?: Partial<Setup>): Story
 export function elected(run: Director, among = run.nodes): Waiting<string> {
   return run.first(
     among,
-    ({ epoch, log = [], role }) =>
-      role === 'leader' && log.some((cell) => cell.epoch === epoch && cell.isCommitted),
+    ({ epoch, log = [], role }) => role === 'leader' && log.some((cell) => cell.epoch === epoch && cell.isCommitted),
   );
 }
 

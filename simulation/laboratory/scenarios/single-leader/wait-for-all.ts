@@ -57,10 +57,7 @@ function* script(run: Director): Waiting {
   yield* run.rest(1_000);
   run.act({ kind: 'restart', node: dead });
   run.chapter({
-    en: [
-      'The follower returns',
-      `A second later ${dead} starts again, and the leader sends the missing entry.`,
-    ],
+    en: ['The follower returns', `A second later ${dead} starts again, and the leader sends the missing entry.`],
     ko: ['팔로워가 돌아옵니다', `1초 뒤 ${dead} 노드가 다시 켜지고, 리더가 빠진 항목을 보냅니다.`],
     after: [{ arrived: 'append_request', to: dead, values: ['Busan'] }],
   });

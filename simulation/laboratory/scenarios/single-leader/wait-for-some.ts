@@ -6,8 +6,7 @@ const question: QuestionWords = {
   en: {
     text: 'Which follower decides how long Minsu waits?',
     options: ['The faster one', 'The slower one', 'Both, by their average'],
-    answer:
-      'The faster one. The leader and any one follower are a majority, so the first confirmation is enough.',
+    answer: 'The faster one. The leader and any one follower are a majority, so the first confirmation is enough.',
   },
   ko: {
     text: '민수가 기다리는 시간은 어느 팔로워가 정할까요?',

@@ -54,9 +54,7 @@ export class LeaderlessStage implements Stage {
     this.#view = new LeaderlessView(this.#values, showsGraphs);
     this.#cluster = new LeaderlessCluster({ world, nodes: names.length, settings, placement, canary: {} });
     for (const { disk } of this.#cluster.nodes) disk.setCondition(visibleDisk);
-    lines.include(this.#cluster.network, (flight) =>
-      this.#view.saidBy(flight, this.#cluster.node(flight.from)),
-    );
+    lines.include(this.#cluster.network, (flight) => this.#view.saidBy(flight, this.#cluster.node(flight.from)));
   }
 
   start(): void {
@@ -86,9 +84,7 @@ export class LeaderlessStage implements Stage {
 
   serve(request: Asked, reply: Reply): void {
     const node = this.#cluster.node(request.node);
-    node.run(() =>
-      node.isOwner() ? this.#coordinate(node, request, reply) : this.#forward(node, request, reply),
-    );
+    node.run(() => (node.isOwner() ? this.#coordinate(node, request, reply) : this.#forward(node, request, reply)));
   }
 
   #forward(node: LeaderlessNode, request: Asked, reply: Reply): void {

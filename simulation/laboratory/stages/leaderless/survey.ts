@@ -19,7 +19,6 @@ export function* surveyOf(setup: Setup, quorum: Quorum, seed: number): Iterable<
     if (trial.isStale) stale += 1;
     readMs += clientRoundTripMs + trial.readMs;
     writeMs += clientRoundTripMs + trial.writeMs;
-    if (reads % readsInStep === 0)
-      yield { reads, readsMax, stale, readMs: readMs / reads, writeMs: writeMs / reads };
+    if (reads % readsInStep === 0) yield { reads, readsMax, stale, readMs: readMs / reads, writeMs: writeMs / reads };
   }
 }

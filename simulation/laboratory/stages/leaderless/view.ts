@@ -74,8 +74,7 @@ function kindOfRequest(request: PeerRequest, sender: LeaderlessNode, to: string)
       const { revisions, standsInFor } = request;
       if (revisions.length === 0) return ['nothing_left', 'routine'];
       if (standsInFor !== undefined && standsInFor !== to) return ['stand_in', 'replication'];
-      const isHint =
-        standsInFor === to && revisions.every(({ revision }) => sender.hinted().includes(revision));
+      const isHint = standsInFor === to && revisions.every(({ revision }) => sender.hinted().includes(revision));
       return isHint ? ['hint', 'repair'] : ['join', 'replication'];
     }
     case 'digest':

@@ -68,8 +68,7 @@ export class MultiLeaderStage implements Stage {
     const machine = this.machine(request.node);
     const process = machine.process();
     const isReady = () =>
-      machine instanceof PhoneMachine ||
-      (machine.isLeader() && machine.applied()?.epochTerm === machine.term());
+      machine instanceof PhoneMachine || (machine.isLeader() && machine.applied()?.epochTerm === machine.term());
     const attempt = world.carry((): void =>
       process?.run(() => (isReady() ? this.#answer(request, reply) : world.after(tendTime, attempt))),
     );
@@ -127,11 +126,8 @@ export class MultiLeaderStage implements Stage {
           process,
           pull: (from) => this.#replicate({ from, to: name }, this.#connect(name, from), target, process),
           greet: (to, hearsAll) =>
-            lines.send(
-              name,
-              to,
-              { kind: 'greeting', topic: 'routine', values: [], detail: { hearsAll } },
-              () => this.#links.get(to)?.greeted(name, hearsAll),
+            lines.send(name, to, { kind: 'greeting', topic: 'routine', values: [], detail: { hearsAll } }, () =>
+              this.#links.get(to)?.greeted(name, hearsAll),
             ),
         });
         this.#links.set(name, links);
@@ -164,9 +160,7 @@ export class MultiLeaderStage implements Stage {
       lines.send(from, to, saidByQuestion(question), () =>
         this.#nodes
           .get(to)!
-          .replica.ask(question, (told) =>
-            lines.send(to, from, saidByAnswer(told, question), () => answer(told)),
-          ),
+          .replica.ask(question, (told) => lines.send(to, from, saidByAnswer(told, question), () => answer(told))),
       );
   }
 

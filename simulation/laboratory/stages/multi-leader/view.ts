@@ -11,10 +11,7 @@ const decoder = new TextDecoder();
 /** Contents never change, and the recorder looks at one after every tick. */
 const shown = new WeakMap<Content['documents'], readonly ShownDocument[]>();
 
-export function bodyOf(
-  { line, value }: { readonly line?: number; readonly value: string },
-  before = '',
-): Uint8Array {
+export function bodyOf({ line, value }: { readonly line?: number; readonly value: string }, before = ''): Uint8Array {
   const lines = line === undefined ? { ...value.split('\n') } : { ...before.split('\n'), [line]: value };
   return encoder.encode(JSON.stringify(lines));
 }
@@ -69,9 +66,7 @@ export function saidByQuestion(question: Question): Said {
 export function saidByAnswer(answer: Answer, question: Question): Said {
   switch (answer.kind) {
     case 'changes':
-      return answer.rows.length === 0
-        ? said('no_changes', 'routine', answer)
-        : said('changes', 'replication', answer);
+      return answer.rows.length === 0 ? said('no_changes', 'routine', answer) : said('changes', 'replication', answer);
     case 'missing':
       return said(answer.named.length === 0 ? 'known' : 'fetch', 'replication', answer);
     case 'fetched':
@@ -80,9 +75,7 @@ export function saidByAnswer(answer: Answer, question: Question): Said {
     case 'unknown':
       return said('not_now', 'routine', answer);
     default:
-      return question.kind === 'write'
-        ? said('stored', 'replication', answer)
-        : said('checkpoint', 'routine', answer);
+      return question.kind === 'write' ? said('stored', 'replication', answer) : said('checkpoint', 'routine', answer);
   }
 }
 

@@ -42,9 +42,7 @@ export class SingleLeaderStage implements Stage {
       setup.settings.isAppointed ? 'appointed' : 'elected',
       setup.settings.hasNewcomer,
     );
-    lines.include(this.#cluster.network, ({ from, message }) =>
-      this.#view.saidBy(message, this.machine(from)),
-    );
+    lines.include(this.#cluster.network, ({ from, message }) => this.#view.saidBy(message, this.machine(from)));
   }
 
   start(): void {
@@ -103,8 +101,7 @@ export class SingleLeaderStage implements Stage {
     const node = this.machine(request.node);
     const [leader, process] = [node.knownLeader(), node.process()!];
     // The machine of a dead leader refuses the connection, so the write has certainly not happened.
-    if (leader === undefined || this.machine(leader).process() === undefined)
-      return reply({ outcome: 'refused' });
+    if (leader === undefined || this.machine(leader).process() === undefined) return reply({ outcome: 'refused' });
     if (leader === node.id) return this.#write(request, reply);
     const forwarded = { ...request, node: nameOf(leader) };
     this.#surroundings.lines.ask(

@@ -115,10 +115,7 @@ function writesOf(entries: readonly Entry[]) {
   });
 }
 
-function kindOf(
-  message: RaftMessage,
-  hasNewCommit: boolean,
-): [keyof typeof singleLeaderWords, Said['topic']] {
+function kindOf(message: RaftMessage, hasNewCommit: boolean): [keyof typeof singleLeaderWords, Said['topic']] {
   switch (message.kind) {
     case 'heartbeat_request':
     case 'heartbeat_response':

@@ -43,17 +43,14 @@ export class SwitchingStage implements Stage {
     };
     this.#surroundings = surroundings;
     this.#cluster = calmGroup(world, names, 'elected');
-    for (const machine of this.#cluster.nodes)
-      this.#nodes.set(machine.name, new SwitchingNode(machine, around));
+    for (const machine of this.#cluster.nodes) this.#nodes.set(machine.name, new SwitchingNode(machine, around));
     this.#view = new SingleLeaderView({
       textOf: (number) => {
         const command = ledger.commandAt(number);
         return command.kind === 'write' ? command.draft.value : command.kind;
       },
     });
-    lines.include(this.#cluster.network, ({ from, message }) =>
-      this.#view.saidBy(message, this.machine(from)),
-    );
+    lines.include(this.#cluster.network, ({ from, message }) => this.#view.saidBy(message, this.machine(from)));
   }
 
   start(): void {
@@ -96,11 +93,7 @@ export class SwitchingStage implements Stage {
       const draft = { id: this.#writes, document, value: request.value };
       life.writes.write({ kind: 'write', draft }, ({ kind }) => {
         const holders = [...this.#nodes.values()].filter(({ own }) => own.has(draft.id));
-        reply(
-          kind === 'acknowledged'
-            ? { outcome: 'ok', copies: holders.map(({ name }) => name) }
-            : { outcome: kind },
-        );
+        reply(kind === 'acknowledged' ? { outcome: 'ok', copies: holders.map(({ name }) => name) } : { outcome: kind });
       });
     });
   }

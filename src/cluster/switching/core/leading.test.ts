@@ -32,8 +32,7 @@ function lead(differenceOf: (node: string, now: number) => Partial<Standing> | '
       step = steps.next(new Map(effect.nodes.flatMap(answerOf)));
     } else {
       const applied = applySwitchCommand(state, effect.command, now);
-      if (applied.kind !== 'changed')
-        return { last: effect.command, minutes: Math.round(now / minuteMs), questions };
+      if (applied.kind !== 'changed') return { last: effect.command, minutes: Math.round(now / minuteMs), questions };
       state = applied.state;
       step = steps.next(undefined);
     }
@@ -72,8 +71,9 @@ describe('the leader of a switch', () => {
       now % (4 * minuteMs) < 3 * minuteMs
         ? { hindrance: 'cannot copy from n1 (n1: link_down)', isStuck: true }
         : { hindrance: 'copies the database from n1, 7 MB so far' };
-    expect(
-      lead((node, now) => (node === 'n2' && now < 12 * minuteMs ? standingAt(now) : undefined)),
-    ).toMatchObject({ last: { kind: 'succeed' }, minutes: 12 });
+    expect(lead((node, now) => (node === 'n2' && now < 12 * minuteMs ? standingAt(now) : undefined))).toMatchObject({
+      last: { kind: 'succeed' },
+      minutes: 12,
+    });
   });
 });

@@ -115,8 +115,7 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
     const heardAt = (yield* look<To>(0))?.now;
     if (heardAt === undefined) return;
     // A silent node comes first, because it makes other nodes fail.
-    const stuck =
-      nodes.find((node) => !standings.has(node)) ?? nodes.find((node) => standings.get(node)!.isStuck);
+    const stuck = nodes.find((node) => !standings.has(node)) ?? nodes.find((node) => standings.get(node)!.isStuck);
     stuckSince = stuck === undefined ? undefined : (stuckSince ?? now);
     const overdue = heardAt - (stuckSince ?? heardAt) >= stuckMsMax ? stuck : undefined;
     // The quickest round shows the length of the lines. A slower one shows load, which must not lengthen the pause.
@@ -141,9 +140,7 @@ function nextStep<To extends Placement>(
   overdue: string | undefined,
 ): SwitchCommand<To> | undefined {
   const hindrances = hindrancesOf(situation, standings, base);
-  const lasting = hindrances.find(
-    ({ kind, node }) => kind === 'owner_gone' || kind === 'no_room' || node === overdue,
-  );
+  const lasting = hindrances.find(({ kind, node }) => kind === 'owner_gone' || kind === 'no_room' || node === overdue);
   if (lasting !== undefined) return { kind: 'cancel', prepared, reason: lasting.reason };
   // A silent node may have the base.
   if (hindrances.some(({ kind }) => kind !== 'busy')) return undefined;
@@ -184,8 +181,7 @@ function* equalize<To extends Placement>(
 ): Steps<To, Succeed | Setback> {
   const { base, to } = view.state;
   const everyone = confirmers(view);
-  const round = (nodes: readonly string[], question: SwitchQuestion) =>
-    askInTry<To>(nodes, question, deadline);
+  const round = (nodes: readonly string[], question: SwitchQuestion) => askInTry<To>(nodes, question, deadline);
 
   const shut = yield* round(everyone, { op: 'shut', closed }); // Invariant 1.
   if ('kind' in shut) return shut;
@@ -210,8 +206,7 @@ function* equalize<To extends Placement>(
   }
 
   const last = yield* look<To>(0);
-  if (last === undefined || !isSame(everyone, confirmers(last)))
-    return setback('The members of the cluster changed.');
+  if (last === undefined || !isSame(everyone, confirmers(last))) return setback('The members of the cluster changed.');
   return { kind: 'succeed', closed, at, gathered: ends.map(({ node: _, ...end }): Position => end) };
 }
 
@@ -224,8 +219,7 @@ function* askInTry<To extends Placement>(
   const timeoutMs = deadline - ((yield* look<To>(0))?.now ?? deadline);
   if (timeoutMs <= 0) return setback('The pause of writes would have been too long.');
   const standings = yield* ask<To>(nodes, question, timeoutMs);
-  const late =
-    question.op === 'shut' ? 'had a slow write, or did not answer in time' : 'did not answer in time';
+  const late = question.op === 'shut' ? 'had a slow write, or did not answer in time' : 'did not answer in time';
   for (const node of nodes) {
     // Invariant 2.
     const words = standings.has(node) ? standings.get(node)!.hindrance : late;
@@ -243,8 +237,7 @@ function endsOf(standings: Standings): readonly FeedEnd[] {
   for (const [node, { isFollower, own }] of standings) {
     const { counters: _, ...end } = own;
     const known = ends.get(end.incarnation)?.place;
-    if (end.place > (known ?? 0) || (end.place === known && !isFollower))
-      ends.set(end.incarnation, { ...end, node });
+    if (end.place > (known ?? 0) || (end.place === known && !isFollower)) ends.set(end.incarnation, { ...end, node });
   }
   return [...ends.values()];
 }

@@ -124,11 +124,7 @@ export function heldOf({ copy, own }: Pick<Standing, 'own' | 'copy'>, base: stri
 }
 
 /** For each node that has answered and will hold the database, the changes that it has yet to gather or to copy. */
-export function changesToGo(
-  situation: Situation,
-  standings: Standings,
-  base: string,
-): ReadonlyMap<string, number> {
+export function changesToGo(situation: Situation, standings: Standings, base: string): ReadonlyMap<string, number> {
   const baseNode = baseNodeOf(standings, base);
   if (baseNode === undefined) return new Map();
   const { changesToGather = 0, own } = standings.get(baseNode)!;

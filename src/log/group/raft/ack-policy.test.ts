@@ -50,12 +50,7 @@ describe('ack policies', () => {
   });
 
   it('a learner counts for nothing', () => {
-    const holdings = [
-      holding('n1', 9),
-      holding('n2', 5),
-      holding('l1', 9, 'learner'),
-      holding('l2', 1, 'learner'),
-    ];
+    const holdings = [holding('n1', 9), holding('n2', 5), holding('l1', 9, 'learner'), holding('l2', 1, 'learner')];
     const durability = { commit: asIndex(9), holdings };
     expect(acknowledgeableThrough(semiSync(1), durability)).toBe(5);
     expect(acknowledgeableThrough({ kind: 'sync' }, durability)).toBe(5);

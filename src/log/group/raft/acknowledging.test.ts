@@ -48,9 +48,10 @@ describe('acknowledging proposals', () => {
     const queue = replicaOf(group, 'n1').queue.splice(0);
     settle(group);
     expect(outcomes(group, id)).toEqual(['met']);
-    expect(
-      noticesOf(replicaOf(group, 'n1'), 'acknowledged')[0]?.receipt.durableOn.map(({ id }) => id),
-    ).toEqual(['n2', 'n3']);
+    expect(noticesOf(replicaOf(group, 'n1'), 'acknowledged')[0]?.receipt.durableOn.map(({ id }) => id)).toEqual([
+      'n2',
+      'n3',
+    ]);
     expect(queue.length).toBeGreaterThan(0);
   });
 
@@ -121,10 +122,7 @@ describe('acknowledging proposals', () => {
 
     it('are unknown when the next leader has something else there', () => {
       const { group, id } = deposedAlone();
-      while (
-        replicaOf(group, 'n2').raft.role.kind !== 'leader' &&
-        replicaOf(group, 'n3').raft.role.kind !== 'leader'
-      )
+      while (replicaOf(group, 'n2').raft.role.kind !== 'leader' && replicaOf(group, 'n3').raft.role.kind !== 'leader')
         tick(group);
       expect(outcomes(group, id)).toEqual([]);
       heal(group);

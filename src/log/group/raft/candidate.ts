@@ -20,13 +20,7 @@ import { becomeLeader } from './leader.ts';
 import { isUpToDate, lastPosition } from './log.ts';
 import { appendOwn, membershipOf } from './log-changes.ts';
 import { electors, forced } from './membership.ts';
-import type {
-  CandidacyReason,
-  PreVoteRequest,
-  PreVoteResponse,
-  VoteRequest,
-  VoteResponse,
-} from './messages.ts';
+import type { CandidacyReason, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
 import { greet, notify, send, sendWhenDurable } from './outbox.ts';
 import {
   becomeFollower,
@@ -91,11 +85,7 @@ function obstacleTo(raft: Raft): PromotionOutcome | undefined {
   return isLeaderAlive(raft) ? 'leader_alive' : undefined;
 }
 
-function askWhetherToStand(
-  raft: Raft,
-  reason: PreCandidateRole['reason'],
-  promotion: number | undefined,
-): void {
+function askWhetherToStand(raft: Raft, reason: PreCandidateRole['reason'], promotion: number | undefined): void {
   resetElectionTimer(raft);
   changeRole(raft, { kind: 'pre_candidate', answers: new Map(), reason, promotion });
   const last = lastPosition(raft.log);
@@ -249,11 +239,7 @@ export function evaluateCandidate(raft: Raft, role: CandidateRole): void {
   }
 }
 
-function votesOf(
-  raft: Raft,
-  answers: ReadonlyMap<NodeId, boolean>,
-  own: true | undefined,
-): (boolean | undefined)[] {
+function votesOf(raft: Raft, answers: ReadonlyMap<NodeId, boolean>, own: true | undefined): (boolean | undefined)[] {
   const membership = membershipOf(raft);
   const ids = membership === undefined ? [] : electors(membership);
   return ids.map(({ id }) => (id === raft.self ? own : answers.get(id)));

@@ -37,8 +37,7 @@ export function lastCommonEpoch(left: readonly Epoch[], right: readonly Epoch[])
 export function checkEpochs(epochs: readonly Epoch[]): void {
   epochs.forEach((epoch, at) => {
     const before = epochs[at - 1];
-    const follows =
-      before === undefined || (before.term < epoch.term && before.firstIndex < epoch.firstIndex);
+    const follows = before === undefined || (before.term < epoch.term && before.firstIndex < epoch.firstIndex);
     assert(follows, 'epochs follow each other in term and index');
   });
 }

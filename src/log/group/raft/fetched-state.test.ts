@@ -63,11 +63,7 @@ function recoveredBy(replica: Replica): string[] {
   );
 }
 
-function change(
-  group: TestGroup,
-  kind: Exclude<MembershipChange['kind'], 'demote' | 'move'>,
-  node: string,
-): void {
+function change(group: TestGroup, kind: Exclude<MembershipChange['kind'], 'demote' | 'move'>, node: string): void {
   const leader = leaderOf(group)!;
   give(group, leader, { kind: 'change_membership', id: nextId(), change: { kind, node: nodeId(node) } });
   tick(group, 3);
@@ -200,8 +196,7 @@ describe('a witness that is to be something else, on the disk that it has', () =
     for (const text of ['a', 'b', 'c']) proposeText(group, 'n1', text);
     tick(group, 3);
     const { commit } = replicaOf(group, 'n1').raft;
-    for (const name of ['n1', 'n2'])
-      give(group, replicaOf(group, name), { kind: 'truncate_prefix', through: commit });
+    for (const name of ['n1', 'n2']) give(group, replicaOf(group, name), { kind: 'truncate_prefix', through: commit });
     change(group, 'add_learner', 'w1');
     tick(group, patience);
     expect(noticesOf(replicaOf(group, 'w1'), 'state_needed').at(-1)).toMatchObject({ scope: 'whole' });
@@ -330,8 +325,6 @@ describe('who may not stand', () => {
     for (const { raft } of group.replicas.values()) raft.electionTicks = 15;
     isolate(group, 'n2');
     tick(group, patience);
-    expect(noticesOf(replicaOf(group, who), 'fenced_out')).toEqual([
-      { kind: 'fenced_out', lineage: forcedTerm },
-    ]);
+    expect(noticesOf(replicaOf(group, who), 'fenced_out')).toEqual([{ kind: 'fenced_out', lineage: forcedTerm }]);
   });
 });

@@ -90,12 +90,7 @@ export function tickLeader(raft: Raft, role: LeaderRole): void {
 }
 
 /** One number for each elector; `own` is the number of the leader itself. */
-function electorValues(
-  raft: Raft,
-  role: LeaderRole,
-  own: number,
-  measure: (progress: Progress) => number,
-): number[] {
+function electorValues(raft: Raft, role: LeaderRole, own: number, measure: (progress: Progress) => number): number[] {
   const membership = membershipOf(raft);
   assert(membership !== undefined, 'a leader has a membership');
   return electors(membership).map(({ id }) => {

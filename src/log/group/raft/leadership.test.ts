@@ -50,9 +50,7 @@ describe('PreVote (thesis §9.6)', () => {
     const last = { index: asIndex(9), term: asTerm(1) };
     for (const kind of ['pre_vote_request', 'vote_request'] as const)
       fromPeer(group, 'n3', 'n2', { kind, term: asTerm(5), lineage, last, reason: 'timeout' });
-    expect(group.network.map(({ message }) => message)).toMatchObject([
-      { kind: 'pre_vote_response', granted: false },
-    ]);
+    expect(group.network.map(({ message }) => message)).toMatchObject([{ kind: 'pre_vote_response', granted: false }]);
     expect(replicaOf(group, 'n2').raft.term).toBe(1);
   });
 
@@ -232,9 +230,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     const group = groupLedBy(['n1', 'n2', 'w1:witness']);
     const id = nextId();
     give(group, replicaOf(group, from), { kind: 'transfer', id, to: nodeId(to) });
-    expect(noticesOf(replicaOf(group, from), 'transfer_ended')).toEqual([
-      { kind: 'transfer_ended', id, outcome },
-    ]);
+    expect(noticesOf(replicaOf(group, from), 'transfer_ended')).toEqual([{ kind: 'transfer_ended', id, outcome }]);
   });
 });
 

@@ -136,9 +136,7 @@ describe('a leader outside of its own membership', () => {
     expect(noticesOf(leader, 'read_ready')).toEqual([]);
     tick(group, group.options.electionTicksMin + 1);
     expect(leader.raft.role.kind).toBe('follower');
-    expect(noticesOf(leader, 'read_refused')).toEqual([
-      { kind: 'read_refused', id: read, reason: 'leadership_lost' },
-    ]);
+    expect(noticesOf(leader, 'read_refused')).toEqual([{ kind: 'read_refused', id: read, reason: 'leadership_lost' }]);
   });
 
   it('stands again when it lost a majority for a while, and goes for good once that is committed', () => {

@@ -7,15 +7,7 @@ import { assert } from '../../../errors/errors.ts';
 import type { Entry, EntryBody, LogIndex, LogPosition, Membership, StatePoint } from './entry.ts';
 import { plus } from './entry.ts';
 import { epochsIn, epochsThrough } from './epochs.ts';
-import {
-  appendEntries,
-  entriesBetween,
-  lastIndex,
-  resetLog,
-  termAt,
-  truncatePrefix,
-  truncateTail,
-} from './log.ts';
+import { appendEntries, entriesBetween, lastIndex, resetLog, termAt, truncatePrefix, truncateTail } from './log.ts';
 import { hasSay, type PlacedMembership } from './membership.ts';
 import { truncateUnderway } from './outbox.ts';
 import { handOver } from './recovered-writes.ts';

@@ -78,10 +78,7 @@ export function truncateTail(log: Log, from: LogIndex): Entry[] {
 /** Forgets the entries through `through`. */
 export function truncatePrefix(log: Log, through: LogIndex): void {
   const term = termAt(log, through);
-  assert(
-    term !== undefined && through <= log.persisted,
-    'only what is durable in the log can be its new start',
-  );
+  assert(term !== undefined && through <= log.persisted, 'only what is durable in the log can be its new start');
   log.entries.splice(0, through - log.start.index);
   log.start = { index: through, term };
 }

@@ -43,8 +43,7 @@ function ask(group: TestGroup, name: string, wanted: MembershipChange): number {
 }
 
 function outcomeOf(group: TestGroup, name: string, id: number): string | undefined {
-  return noticesOf(replicaOf(group, name), 'membership_change_ended').find((notice) => notice.id === id)
-    ?.outcome;
+  return noticesOf(replicaOf(group, name), 'membership_change_ended').find((notice) => notice.id === id)?.outcome;
 }
 
 function membersSeenBy(group: TestGroup, name: string): string[] {
@@ -89,10 +88,7 @@ describe('membership changes by one (thesis §4.1)', () => {
     const promoted = ask(group, 'n1', change('promote_learner', 'n4'));
     proposeText(group, 'n1', 'y');
     tick(group, 5);
-    expect([outcomeOf(group, 'n1', added), outcomeOf(group, 'n1', promoted)]).toEqual([
-      'committed',
-      'committed',
-    ]);
+    expect([outcomeOf(group, 'n1', added), outcomeOf(group, 'n1', promoted)]).toEqual(['committed', 'committed']);
     expect(membersSeenBy(group, 'n4')).toEqual(['n1', 'n2', 'n3', 'n4']);
     expect(logOf(replicaOf(group, 'n4'))).toBe(logOf(replicaOf(group, 'n1')));
   });
@@ -113,10 +109,7 @@ describe('membership changes by one (thesis §4.1)', () => {
     const group = groupLedBy(three);
     const first = ask(group, 'n1', change('add_learner', 'n4'));
     const second = ask(group, 'n1', change('add_learner', 'n5'));
-    expect([outcomeOf(group, 'n1', first), outcomeOf(group, 'n1', second)]).toEqual([
-      undefined,
-      'change_in_progress',
-    ]);
+    expect([outcomeOf(group, 'n1', first), outcomeOf(group, 'n1', second)]).toEqual([undefined, 'change_in_progress']);
   });
 
   it('not before the leader has committed an entry of its term (erratum to thesis §4.1)', () => {
@@ -160,10 +153,7 @@ describe('membership changes by one (thesis §4.1)', () => {
     cut(group, 'n1', 'n3');
     const id = ask(group, 'n1', change('remove', 'n1'));
     settle(group);
-    expect([replicaOf(group, 'n1').raft.role.kind, replicaOf(group, 'n1').raft.commit]).toEqual([
-      'leader',
-      1,
-    ]);
+    expect([replicaOf(group, 'n1').raft.role.kind, replicaOf(group, 'n1').raft.commit]).toEqual(['leader', 1]);
     heal(group);
     tick(group, 20);
     expect(outcomeOf(group, 'n1', id)).toBe('committed');
@@ -235,9 +225,7 @@ describe('witnesses and state transfer', () => {
   it('a follower too far behind fetches the state, then gets the entries after it', () => {
     const group = groupWithTruncatedLog('n3');
     const n3 = replicaOf(group, 'n3');
-    expect(noticesOf(n3, 'state_needed')).toEqual([
-      { kind: 'state_needed', from: 'n1', atLeast: 4, scope: 'changes' },
-    ]);
+    expect(noticesOf(n3, 'state_needed')).toEqual([{ kind: 'state_needed', from: 'n1', atLeast: 4, scope: 'changes' }]);
     fetchState(group, n3, replicaOf(group, 'n1'));
     proposeText(group, 'n1', 'd');
     tick(group, 3);
@@ -271,9 +259,7 @@ describe('witnesses and state transfer', () => {
     });
     const point = { index: asIndex(5), term: asTerm(2), membership: membershipOf(n3.raft), epochs: [] };
     give(group, n3, { kind: 'state_installed', point });
-    expect(noticesOf(n3, 'recovered').flatMap(({ entries }) => entries.map(({ index }) => index))).toEqual([
-      2,
-    ]);
+    expect(noticesOf(n3, 'recovered').flatMap(({ entries }) => entries.map(({ index }) => index))).toEqual([2]);
     expect(logOf(n3)).toBe('[5:2]');
   });
 });
@@ -342,9 +328,7 @@ describe('a forced membership', () => {
     replicaOf(group, 'n2').raft.electionTicks = 12;
     group.now += 100;
     give(group, replicaOf(group, 'n2'), { kind: 'tick', now: group.now, random: 0 });
-    expect(new Set(group.network.map(({ message }) => message.kind))).toEqual(
-      new Set(['read_index_request']),
-    );
+    expect(new Set(group.network.map(({ message }) => message.kind))).toEqual(new Set(['read_index_request']));
   });
 
   it('has the last word whatever term the other side has reached', () => {
@@ -388,9 +372,7 @@ describe('a forced membership', () => {
       term: asTerm(term),
       members: members(...names),
     });
-    expect(noticesOf(replicaOf(group, 'n1'), 'promotion_ended')).toEqual([
-      { kind: 'promotion_ended', id, outcome },
-    ]);
+    expect(noticesOf(replicaOf(group, 'n1'), 'promotion_ended')).toEqual([{ kind: 'promotion_ended', id, outcome }]);
     expect(leaderOf(group)?.id).toBe('n1');
   });
 });

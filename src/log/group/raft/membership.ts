@@ -112,10 +112,7 @@ function leftBehindBy(membership: Membership, node: NodeId): ChangeResult {
   return removed(withLeftBehind(membership, [...(membership.leftBehind ?? []), member]), node);
 }
 
-function moved(
-  membership: Membership,
-  { node, url }: { readonly node: NodeId; readonly url: string },
-): ChangeResult {
+function moved(membership: Membership, { node, url }: { readonly node: NodeId; readonly url: string }): ChangeResult {
   const member = memberOf(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
   if (member.url === url) return { kind: 'already_so' };

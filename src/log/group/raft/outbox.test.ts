@@ -143,19 +143,12 @@ describe('persist before send', () => {
 
   it('hands over what it truncates before it truncates it', () => {
     const kinds: string[] = [];
-    const group = groupWith(
-      { n1: [1, 1], n2: [], n3: [] },
-      { observe: (_, effect) => void kinds.push(effect.kind) },
-    );
+    const group = groupWith({ n1: [1, 1], n2: [], n3: [] }, { observe: (_, effect) => void kinds.push(effect.kind) });
     const previous = { index: asIndex(1), term: asTerm(1) };
     const entries = [dataEntry(2, 2)];
     const request = { kind: 'append_request', lineage, previous, commit: asIndex(2) } as const;
     fromPeer(group, 'n2', 'n1', { ...request, term: asTerm(2), entries });
-    expect(kinds.filter((kind) => kind !== 'role' && kind !== 'membership')).toEqual([
-      'recovered',
-      'persist',
-      'apply',
-    ]);
+    expect(kinds.filter((kind) => kind !== 'role' && kind !== 'membership')).toEqual(['recovered', 'persist', 'apply']);
   });
 
   it('what a disk holds after any crash is what the core goes on with', () => {

@@ -173,13 +173,8 @@ function withoutOvertaken(ready: readonly Held[]): readonly Held[] {
 export function checkOutbox({ outbox }: Raft): void {
   const { unsaved, issued, persisted, held } = outbox;
   const isSaved = !unsaved.hardState && !unsaved.reset && unsaved.entries.length === 0;
-  assert(
-    isSaved && unsaved.truncateFrom === undefined,
-    'outbox invariant 1: nothing is unsaved between steps',
-  );
+  assert(isSaved && unsaved.truncateFrom === undefined, 'outbox invariant 1: nothing is unsaved between steps');
   assert(persisted <= issued, 'outbox invariant 2: only issued tickets are durable');
-  const isWaiting = held.every(
-    ({ ticket }) => ticket !== undefined && ticket > persisted && ticket <= issued,
-  );
+  const isWaiting = held.every(({ ticket }) => ticket !== undefined && ticket > persisted && ticket <= issued);
   assert(isWaiting, 'outbox invariant 2: held messages wait for a ticket on its way');
 }

@@ -71,9 +71,7 @@ describe('terms (§5.1)', () => {
   it('a request of an earlier term is answered with the current one, and changes nothing', () => {
     const group = groupWith({ n1: [1], n2: [1], n3: [1] }, { term: 5 });
     fromPeer(group, 'n2', 'n1', appendRequest(4, [1, 1], [4]));
-    expect(group.network).toEqual([
-      { from: 'n1', to: 'n2', message: { kind: 'fenced', term: 5, lineage: 0 } },
-    ]);
+    expect(group.network).toEqual([{ from: 'n1', to: 'n2', message: { kind: 'fenced', term: 5, lineage: 0 } }]);
     expect(logOf(replicaOf(group, 'n1'))).toBe('1:1');
   });
 
@@ -92,9 +90,7 @@ describe('terms (§5.1)', () => {
 describe('leader election (§5.2)', () => {
   it('replicas start as followers', () => {
     const group = createGroup({ names: three });
-    expect([...group.replicas.values()].map(({ raft }) => raft.role.kind)).toEqual(
-      three.map(() => 'follower'),
-    );
+    expect([...group.replicas.values()].map(({ raft }) => raft.role.kind)).toEqual(three.map(() => 'follower'));
   });
 
   it('a leader sends heartbeats, and nobody stands while they arrive', () => {
@@ -206,15 +202,12 @@ describe('log replication (§5.3)', () => {
     { commit: 1, expected: 1 },
     { commit: 3, expected: 3 },
     { commit: 9, expected: 3 },
-  ])(
-    'a follower told of commit $commit after entries through 3 commits $expected',
-    ({ commit, expected }) => {
-      const group = groupWith({ n1: [1, 1, 1, 1], n2: [], n3: [] });
-      // The fourth entry here may differ from the leader's.
-      fromPeer(group, 'n2', 'n1', appendRequest(2, [1, 1], [1, 1], commit));
-      expect(replicaOf(group, 'n1').raft.commit).toBe(expected);
-    },
-  );
+  ])('a follower told of commit $commit after entries through 3 commits $expected', ({ commit, expected }) => {
+    const group = groupWith({ n1: [1, 1, 1, 1], n2: [], n3: [] });
+    // The fourth entry here may differ from the leader's.
+    fromPeer(group, 'n2', 'n1', appendRequest(2, [1, 1], [1, 1], commit));
+    expect(replicaOf(group, 'n1').raft.commit).toBe(expected);
+  });
 });
 
 describe('Figure 7: a leader brings every log to its own', () => {

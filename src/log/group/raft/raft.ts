@@ -30,14 +30,7 @@
 import { assert } from '../../../errors/errors.ts';
 import type { Core, NodeId, Tick } from '../../../replication/strategy.ts';
 import { settleLeftOpen } from './acknowledging.ts';
-import {
-  evaluateCandidate,
-  evaluatePreCandidate,
-  force,
-  leaderGone,
-  promote,
-  tickElection,
-} from './candidate.ts';
+import { evaluateCandidate, evaluatePreCandidate, force, leaderGone, promote, tickElection } from './candidate.ts';
 import type { LogIndex, Membership, StatePoint } from './entry.ts';
 import { asIndex, asTerm, greater, lesser } from './entry.ts';
 import { checkEpochs, epochsIn } from './epochs.ts';
@@ -118,16 +111,10 @@ export function createRaft({ self, options, durable, now, random }: RaftSetup): 
 
 function checkOptions(options: RaftOptions): void {
   const { electionTicksMin, electionTicksMax, heartbeatTicks, leaseTicks } = options;
-  assert(
-    heartbeatTicks >= 1 && heartbeatTicks * 2 <= electionTicksMin,
-    'an election takes several heartbeats',
-  );
+  assert(heartbeatTicks >= 1 && heartbeatTicks * 2 <= electionTicksMin, 'an election takes several heartbeats');
   assert(electionTicksMin < electionTicksMax, 'election timeouts need a range to be drawn from');
   // Replicas do not begin their ticks at the same moment: one tick may be lost on the leader's side, and one on the follower's.
-  assert(
-    leaseTicks === 0 || leaseTicks + 2 <= electionTicksMin,
-    'a lease ends before anybody else can be elected',
-  );
+  assert(leaseTicks === 0 || leaseTicks + 2 <= electionTicksMin, 'a lease ends before anybody else can be elected');
 }
 
 /** Changes the replica by one event, and returns the effects. The driver's duties are listed in strategy.ts. */
@@ -227,10 +214,7 @@ export function checkInvariants(raft: Raft): void {
   const { log, commit, role } = raft;
   checkLog(log);
   checkOutbox(raft);
-  assert(
-    log.start.index <= commit && commit <= lastIndex(log),
-    'raft invariant 1: commit lies within the log',
-  );
+  assert(log.start.index <= commit && commit <= lastIndex(log), 'raft invariant 1: commit lies within the log');
   const lastTerm = log.entries.at(-1)?.term ?? log.start.term;
   assert(lastTerm <= raft.term, 'raft invariant 2: the log holds no later term than the current one');
   checkDerived(raft);
@@ -261,10 +245,7 @@ function checkLeader(raft: Raft, role: LeaderRole): void {
   assert(raft.vote === raft.self, 'raft invariant 3: a leader voted for itself');
   const epoch = raft.epochs.at(-1);
   const isOwnEpoch = epoch?.term === raft.term && epoch.leader === raft.self;
-  assert(
-    isOwnEpoch && epoch.firstIndex === role.epochIndex,
-    'raft invariant 3: a leader began the latest epoch',
-  );
+  assert(isOwnEpoch && epoch.firstIndex === role.epochIndex, 'raft invariant 3: a leader began the latest epoch');
   assert(mayLead(raft), 'raft invariant 4: only a voter with a say, or one that removes itself, leads');
   for (const progress of role.progress.values()) {
     checkProgress(progress, raft.options);

@@ -74,9 +74,7 @@ export interface FollowerReads {
   /** Reads for which no question was sent yet. */
   queued: WaitingRead[];
   /** Reads for which a question was sent, the latest one at `sentAt`. */
-  asked:
-    | { readonly request: number; readonly reads: readonly AskedRead[]; readonly sentAt: number }
-    | undefined;
+  asked: { readonly request: number; readonly reads: readonly AskedRead[]; readonly sentAt: number } | undefined;
 }
 
 export function createFollowerReads(): FollowerReads {
@@ -91,8 +89,7 @@ export function readOnLeader(raft: Raft, role: LeaderRole, origin: ReadOrigin): 
   const { reads } = role;
   if (raft.commit < role.epochIndex) reads.early.push(origin);
   else if (hasLease(raft, role)) answer(raft, origin, raft.commit, 'lease');
-  else if (origin.kind === 'follower' && isMajorityWith(raft, origin.node))
-    answer(raft, origin, raft.commit, 'quorum');
+  else if (origin.kind === 'follower' && isMajorityWith(raft, origin.node)) answer(raft, origin, raft.commit, 'quorum');
   else reads.waiting.push({ origin, index: raft.commit, round: reads.round + 1 });
 }
 
@@ -130,8 +127,7 @@ export function settleReads(raft: Raft, role: LeaderRole, rounds: readonly numbe
 function extendLease(raft: Raft, reads: LeaderReads, confirmed: number): void {
   const sentAt = reads.sent.find((sent) => sent.round === confirmed)?.at;
   reads.sent = reads.sent.filter((sent) => sent.round > confirmed);
-  if (sentAt !== undefined && raft.options.leaseTicks > 0)
-    reads.leaseUntil = sentAt + raft.options.leaseTicks;
+  if (sentAt !== undefined && raft.options.leaseTicks > 0) reads.leaseUntil = sentAt + raft.options.leaseTicks;
 }
 
 /** Whether reads wait for a round that has not begun, and no earlier round is still on its way. */
@@ -143,8 +139,7 @@ export function needsRound({ reads }: LeaderRole): boolean {
 export function refuseLeaderReads(raft: Raft, { reads }: LeaderRole): void {
   const origins = [...reads.early, ...reads.waiting.map((read) => read.origin)];
   for (const origin of origins) {
-    if (origin.kind === 'here')
-      notify(raft, { kind: 'read_refused', id: origin.id, reason: 'leadership_lost' });
+    if (origin.kind === 'here') notify(raft, { kind: 'read_refused', id: origin.id, reason: 'leadership_lost' });
   }
 }
 
@@ -195,8 +190,7 @@ export function receiveReadIndex(
   const { reads } = role;
   if (reads.asked === undefined || request > reads.asked.request) return;
   const { reads: asked, request: latest } = reads.asked;
-  for (const { id, since } of asked)
-    if (since <= request) notify(raft, { kind: 'read_ready', id, index, by });
+  for (const { id, since } of asked) if (since <= request) notify(raft, { kind: 'read_ready', id, index, by });
   const left = asked.filter(({ since }) => since > request);
   reads.asked = request === latest || left.length === 0 ? undefined : { ...reads.asked, reads: left };
   askForIndex(raft, role);

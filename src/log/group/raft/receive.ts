@@ -12,13 +12,7 @@ import {
 } from './candidate.ts';
 import type { Term } from './entry.ts';
 import { receiveAppend, receiveHeartbeat, receiveStateOffer } from './follower.ts';
-import type {
-  AppendAccepted,
-  AppendRejected,
-  HeartbeatResponse,
-  RaftMessage,
-  ReadIndexRequest,
-} from './messages.ts';
+import type { AppendAccepted, AppendRejected, HeartbeatResponse, RaftMessage, ReadIndexRequest } from './messages.ts';
 import { forgetHeld, send } from './outbox.ts';
 import { readOnLeader, receiveReadIndex } from './reads.ts';
 import { heardFrom, receiveAccepted, receiveHeartbeatResponse, receiveRejected } from './replicate.ts';

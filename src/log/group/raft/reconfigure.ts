@@ -85,9 +85,7 @@ function obstacleTo(raft: Raft, role: LeaderRole, change: MembershipChange): Mem
   const partner = partnerIn(change);
   if (partner !== undefined && !isCaughtUp(raft, role, partner)) return 'lagging';
   if (change.kind !== 'promote_learner' && change.kind !== 'demote') return undefined;
-  return isCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node)
-    ? undefined
-    : 'lagging';
+  return isCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node) ? undefined : 'lagging';
 }
 
 /** Whether a learner could vote and confirm writes at once. Otherwise it would only make a majority harder to reach. */

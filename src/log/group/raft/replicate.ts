@@ -85,11 +85,7 @@ function batchFrom(
 ): { readonly entries: Entry[]; readonly bytes: number } {
   const entries: Entry[] = [];
   let bytes = 0;
-  for (
-    let entry = entryAt(raft.log, from);
-    entry !== undefined;
-    entry = entryAt(raft.log, plus(entry.index, 1))
-  ) {
+  for (let entry = entryAt(raft.log, from); entry !== undefined; entry = entryAt(raft.log, plus(entry.index, 1))) {
     const sent = kind === 'witness' ? withheld(entry) : entry;
     const size = bytesOf(sent);
     if (entries.length > 0 && bytes + size > raft.options.appendBytesMax) break;
@@ -153,8 +149,7 @@ export function receiveRejected(
     retry(progress);
     return;
   }
-  const isStale =
-    previousIndex <= progress.match || (progress.mode === 'probe' && previousIndex !== progress.next - 1);
+  const isStale = previousIndex <= progress.match || (progress.mode === 'probe' && previousIndex !== progress.next - 1);
   // Answers keep their order on a stream, so this one is newer than the confirmation that it contradicts.
   if (previousIndex <= progress.match && hint.index < progress.match && !progress.isForgetful) {
     progress.isForgetful = true;

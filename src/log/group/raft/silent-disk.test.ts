@@ -44,11 +44,7 @@ it('a leader stays where no other disk did better, and goes on with its term whe
   for (const name of three) replicaOf(group, name).isSilent = false;
   settle(group);
   tick(group, 1);
-  expect([leaderOf(group)?.id, leaderOf(group)?.raft.term, leaderOf(group)?.raft.commit]).toEqual([
-    'n1',
-    1,
-    2,
-  ]);
+  expect([leaderOf(group)?.id, leaderOf(group)?.raft.term, leaderOf(group)?.raft.commit]).toEqual(['n1', 1, 2]);
 });
 
 it('an appointed leader stays: an operator chooses', () => {

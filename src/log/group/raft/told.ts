@@ -18,8 +18,7 @@ export function announce(raft: Raft): void {
   const now = whatToTell(raft);
   raft.told = now;
   const { role, term, leader, membership } = now;
-  if (membership !== undefined && membership !== before.membership)
-    notify(raft, { kind: 'membership', ...membership });
+  if (membership !== undefined && membership !== before.membership) notify(raft, { kind: 'membership', ...membership });
   if (now.isFencedOut && !before.isFencedOut) notify(raft, { kind: 'fenced_out', lineage: raft.lineage });
   if (role !== before.role || term !== before.term || leader !== before.leader)
     notify(raft, { kind: 'role', role, term: raft.term, leader, commit: raft.commit });
